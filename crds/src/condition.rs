@@ -1,11 +1,12 @@
 //! Conditions: what every status of this group has in common.
 //!
-//! The shape is that of `metav1.Condition`. It is a type of its own because the schema derived from the original has lost
-//! its limits: here the API server refuses a status other than `True`, `False` or `Unknown`, an empty reason and a
-//! message that would not fit.
+//! The shape is that of `metav1.Condition`. It is a type of its own because the schema derived from
+//! the original has lost its limits: here the API server refuses a status other than `True`,
+//! `False` or `Unknown`, an empty reason and a message that would not fit.
 //!
-//! All conditions of a kind are set on the first visit, `Unknown` if need be, so that a missing one never reads as good.
-//! `Ready`, `Progressing` and `Stalled` let `kubectl wait`, Helm and Flux tell "not yet" from "never".
+//! All conditions of a kind are set on the first visit, `Unknown` if need be, so that a missing one
+//! never reads as good. `Ready`, `Progressing` and `Stalled` let `kubectl wait`, Helm and Flux tell
+//! "not yet" from "never".
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;

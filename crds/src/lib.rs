@@ -11,14 +11,16 @@
 //! | [`rules`] | [`FederationRules`] | cluster, one | each voting owner |
 //! | [`quota`] | [`FederatedQuota`] | namespaced | the tenant's administrator |
 //!
-//! Beside the kinds: [`condition`] (what every status has in common), [`names`] (labels, annotations and other fixed names
-//! the operator and the CLI agree on) and [`manifest`] (the definitions as YAML, as committed in `manifests/`).
+//! Beside the kinds: [`condition`] (what every status has in common), [`names`] (labels,
+//! annotations and other fixed names the operator and the CLI agree on) and [`manifest`] (the
+//! definitions as YAML, as committed in `manifests/`).
 //!
-//! Types only. No client, no clock, no decision: whether a value makes sense for a given federation is decided by the
-//! operator and said in a condition; what an API server can refuse on its own is in the schema.
+//! Types only. No client, no clock, no decision: whether a value makes sense for a given federation
+//! is decided by the operator and said in a condition; what an API server can refuse on its own is
+//! in the schema.
 //!
-//! Definitions come from [`all`], never from a type's own `crd()`: only `all` gives them the form that is installed (see
-//! [`manifest`]).
+//! Definitions come from [`all`], never from a type's own `crd()`: only `all` gives them the form
+//! that is installed (see [`manifest`]).
 #![warn(missing_docs)]
 #![allow(
     unreachable_pub,

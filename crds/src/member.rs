@@ -1,7 +1,8 @@
 //! [`Member`]: one cluster of the federation.
 //!
 //! Every cluster has a row for every member. Its own row is written by its owner; the others carry
-//! [`names::MIRRORED_LABEL`](crate::names::MIRRORED_LABEL) and are put back when someone edits them.
+//! [`names::MIRRORED_LABEL`](crate::names::MIRRORED_LABEL) and are put back when someone edits
+//! them.
 
 use std::collections::BTreeMap;
 

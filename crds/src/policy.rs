@@ -1,4 +1,5 @@
-//! [`HostingPolicy`]: what the owner of a cluster lets other owners run there. It never leaves that cluster.
+//! [`HostingPolicy`]: what the owner of a cluster lets other owners run there. It never leaves that
+//! cluster.
 
 mod whole;
 

@@ -1,4 +1,5 @@
-//! The questions that the CLI asks the operator of a cluster, as JSON in a `ConfigMap` or an `Inspection` ([`crate::names::QUESTION_LABEL`]).
+//! The questions that the CLI asks the operator of a cluster, as JSON in a `ConfigMap` or an
+//! `Inspection` ([`crate::names::QUESTION_LABEL`]).
 
 use serde::{Deserialize, Serialize};
 

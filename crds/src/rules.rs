@@ -1,4 +1,5 @@
-//! [`FederationRules`]: an owner's vote for the issuers that the federation trusts, and for its demands on the hosts of guests.
+//! [`FederationRules`]: an owner's vote for the issuers that the federation trusts, and for its
+//! demands on the hosts of guests.
 
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};

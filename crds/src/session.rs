@@ -1,4 +1,5 @@
-//! [`Session`]: one request of `kubectl hanse exec`, `port-forward` or `drill --rehearse` to one host.
+//! [`Session`]: one request of `kubectl hanse exec`, `port-forward` or `drill --rehearse` to one
+//! host.
 
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! [`FederatedWorkload`]: what to run, how many and where; and in its status where it runs, why, and what it would survive.
+//! [`FederatedWorkload`]: what to run, how many and where; and in its status where it runs, why,
+//! and what it would survive.
 
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;

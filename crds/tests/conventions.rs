@@ -1,7 +1,7 @@
 //! Every definition keeps the conventions of the Kubernetes API.
 //!
-//! One walk over all schemas collects a line per breach, `kind.path: what is wrong`; each test compares the lines of its
-//! rule with none, so that a failure names every field to be mended.
+//! One walk over all schemas collects a line per breach, `kind.path: what is wrong`; each test
+//! compares the lines of its rule with none, so that a failure names every field to be mended.
 
 #![allow(
     clippy::unwrap_used,
@@ -15,7 +15,8 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 
-/// More than this does not fit into the annotation that a client-side `kubectl apply` keeps its last version in.
+/// More than this does not fit into the annotation that a client-side `kubectl apply` keeps its
+/// last version in.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 const NONE: [String; 0] = [];
@@ -29,7 +30,8 @@ const PARTS_OF_OTHERS: [&str; 2] = [
 /// The operators of a JSON patch are those of RFC 6902.
 const OF_ANOTHER_STANDARD: &str = "FederatedWorkload.spec.overrides[].patch[].op";
 
-/// One schema and where it is, such as `Member.spec.labels`. Items end in `[]`, values of a map in `{}`.
+/// One schema and where it is, such as `Member.spec.labels`. Items end in `[]`, values of a map in
+/// `{}`.
 type Located<'a> = (String, &'a JSONSchemaProps);
 
 fn walk<'a>(path: String, schema: &'a JSONSchemaProps, found: &mut Vec<Located<'a>>) {

@@ -1,4 +1,5 @@
-//! Each relative link in the repository's Markdown leads to a file and a heading, and the manual's index has each page.
+//! Each relative link in the repository's Markdown leads to a file and a heading, and the manual's
+//! index has each page.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! `docs/reference/api.md` is generated from the CRDs, except its last section, which lists the labels and annotations of the sources.
+//! `docs/reference/api.md` is generated from the CRDs, except its last section, which lists the
+//! labels and annotations of the sources.
 
 #![allow(
     clippy::unwrap_used,
@@ -38,8 +39,9 @@ const SOURCES: &[&str] = &[
     "charts/hanse/templates",
 ];
 
-/// Names after `hanse.dev/` that are no label or annotation: the API version, a finalizer, the placeholder of a sealed value, a
-/// property of a `ClusterProfile`, and the predicate type of an attestation.
+/// Names after `hanse.dev/` that are no label or annotation: the API version, a finalizer, the
+/// placeholder of a sealed value, a property of a `ClusterProfile`, and the predicate type of an
+/// attestation.
 const NOT_KEYS: [&str; 5] = [
     "v1alpha1",
     "placements",

@@ -1,4 +1,5 @@
-//! The operator and the kubectl plugin, built by the same Cargo and in the same profile as this program.
+//! The operator and the kubectl plugin, built by the same Cargo and in the same profile as this
+//! program.
 
 use std::{
     env, io,
@@ -52,7 +53,8 @@ pub struct Binaries {
 impl Binaries {
     /// Builds what is not up to date.
     pub async fn ready() -> Result<Self, BinariesError> {
-        // Not by package: Cargo would choose other features for the dependencies shared with this program, and compile them again.
+        // Not by package: Cargo would choose other features for the dependencies shared with this
+        // program, and compile them again.
         let profile = format!("--profile={}", workspace::profile());
         let config = env::var("HANSE_CARGO_CONFIG").ok();
         let mut arguments = vec!["--bin=hanse-operator", "--bin=kubectl-hanse", &profile];
@@ -62,7 +64,8 @@ impl Binaries {
         Self::build(&workspace::root(), &arguments).await
     }
 
-    /// Builds the programs as they are shipped: optimised, and without the features that the simulator adds.
+    /// Builds the programs as they are shipped: optimised, and without the features that the
+    /// simulator adds.
     pub async fn shipped() -> Result<Self, BinariesError> {
         let arguments = [
             "--release",
@@ -129,9 +132,10 @@ fn build_command(cargo: &Path, sources: &Path, arguments: &[&str]) -> Command {
         .args(arguments)
         .arg("--message-format=json-render-diagnostics")
         .current_dir(sources);
-    // Cargo sets these variables to describe this program's own package. They must not reach the build: build scripts
-    // that read them (ring's does) would run again, and half of the dependencies would be compiled again, in this build
-    // and in the next one that a developer starts.
+    // Cargo sets these variables to describe this program's own package. They must not reach the
+    // build: build scripts that read them (ring's does) would run again, and half of the
+    // dependencies would be compiled again, in this build and in the next one that a developer
+    // starts.
     for (name, _) in env::vars_os() {
         let about_us = name.to_str().is_some_and(|name| {
             name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")

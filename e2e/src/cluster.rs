@@ -1,6 +1,7 @@
 //! One Kubernetes cluster: a real control plane, and fake nodes whose pods are ready at once.
 //!
-//! Input: the testbed's binary, a name and a directory. Output: a cluster that answers, with its kubeconfig.
+//! Input: the testbed's binary, a name and a directory. Output: a cluster that answers, with its
+//! kubeconfig.
 //!
 //! ```text
 //! etcd ◄── kube-apiserver ◄─┬─ kube-controller-manager
@@ -37,7 +38,8 @@ use crate::{
     tool::output_of,
 };
 
-/// Ten times what an API server needs to start on two idle cores, because other tests may run meanwhile.
+/// Ten times what an API server needs to start on two idle cores, because other tests may run
+/// meanwhile.
 const STARTS_WITHIN: Duration = Duration::from_secs(90);
 /// A component ends within a second or two after SIGTERM.
 const STOPS_WITHIN: Duration = Duration::from_secs(15);
@@ -128,7 +130,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a new cluster with its data, keys and logs below `directory`, and waits until it can run pods.
+    /// Starts a new cluster with its data, keys and logs below `directory`, and waits until it can
+    /// run pods.
     pub async fn start(
         testbed: &Testbed,
         name: &str,

@@ -1,7 +1,8 @@
 //! Waits until a condition is true. This crate waits in no other way.
 //!
-//! A condition is an async closure that checks once. `Ok` means that it is met, `Err` contains what was found instead.
-//! So conditions are written with `?` and `ensure!`, and a request that fails means that the condition is not met yet:
+//! A condition is an async closure that checks once. `Ok` means that it is met, `Err` contains what
+//! was found instead. So conditions are written with `?` and `ensure!`, and a request that fails
+//! means that the condition is not met yet:
 //!
 //! ```no_run
 //! # async fn example(fleet: &hanse_e2e::Fleet) -> anyhow::Result<()> {
@@ -22,12 +23,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout_at};
 
-/// The shortest time between two checks. It is far below every timing that is tested (heartbeats of 300 ms and more). A check is one
-/// request or two, so waiting takes a few percent of a core.
+/// The shortest time between two checks. It is far below every timing that is tested (heartbeats of
+/// 300 ms and more). A check is one request or two, so waiting takes a few percent of a core.
 const POLL: Duration = Duration::from_millis(50);
 
-/// A check that takes longer is followed by a pause of so many times that, up to [`LONGEST_REST`]: kubectl takes a fifth of a second of a
-/// core, and what a test waits for needs that core.
+/// A check that takes longer is followed by a pause of so many times that, up to [`LONGEST_REST`]:
+/// kubectl takes a fifth of a second of a core, and what a test waits for needs that core.
 const REST: u32 = 2;
 
 /// The longest pause between two checks.
@@ -45,7 +46,8 @@ pub struct ConditionError {
     last: String,
 }
 
-/// Calls `look` until it returns `Ok`, at most for `timeout`. `description` completes the sentence "wait until …".
+/// Calls `look` until it returns `Ok`, at most for `timeout`. `description` completes the sentence
+/// "wait until …".
 ///
 /// A call that does not return is cancelled at the end of `timeout`.
 ///

@@ -95,7 +95,8 @@ fn addresses(packet: &[u8]) -> Result<Vec<IpAddr>> {
 }
 
 impl Fleet {
-    /// Does the job of a cloud's controller: waits for a Service of type `LoadBalancer`, and gives it one item of `ingress`.
+    /// Does the job of a cloud's controller: waits for a Service of type `LoadBalancer`, and gives
+    /// it one item of `ingress`.
     pub async fn assign_load_balancer(
         &self,
         member: &str,
@@ -108,7 +109,8 @@ impl Fleet {
             .await
     }
 
-    /// Does the job of an object's controller: waits for the object (`KIND/NAME`), and merges `status` into its status.
+    /// Does the job of an object's controller: waits for the object (`KIND/NAME`), and merges
+    /// `status` into its status.
     pub async fn set_status(
         &self,
         member: &str,

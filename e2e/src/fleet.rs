@@ -1,4 +1,5 @@
-//! Several clusters, each with its operator, and every link between them. End-to-end tests are written with this type.
+//! Several clusters, each with its operator, and every link between them. End-to-end tests are
+//! written with this type.
 //!
 //! ```text
 //!        lubeck                                   bergen
@@ -11,11 +12,12 @@
 //! └──────────────────┘                          └──────────────────┘
 //! ```
 //!
-//! Each `[P]` is a [`Proxy`] of this process. The test itself, its kubectl and its clients connect to the API servers
-//! directly, so a link that the test has broken does not change what the test observes.
+//! Each `[P]` is a [`Proxy`] of this process. The test itself, its kubectl and its clients connect
+//! to the API servers directly, so a link that the test has broken does not change what the test
+//! observes.
 //!
-//! A fleet that is dropped without [`end`](Fleet::end), which happens when a test fails, prints its state and leaves
-//! its logs in the build directory.
+//! A fleet that is dropped without [`end`](Fleet::end), which happens when a test fails, prints its
+//! state and leaves its logs in the build directory.
 
 mod chart;
 mod dashboard;
@@ -55,7 +57,8 @@ use crate::{
     workspace::{self, WorkDir},
 };
 
-/// Fleets that run at once on this machine. With two cores, a third one would make the others exceed their timings.
+/// Fleets that run at once on this machine. With two cores, a third one would make the others
+/// exceed their timings.
 const FLEETS_AT_ONCE: usize = 2;
 
 /// A cluster with its operator.
@@ -84,7 +87,8 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Starts the clusters, without operators. Builds missing binaries first. Waits while two other fleets run.
+    /// Starts the clusters, without operators. Builds missing binaries first. Waits while two other
+    /// fleets run.
     pub async fn start(
         name: &str,
         plans: impl IntoIterator<Item = MemberPlan>,
@@ -108,7 +112,8 @@ impl Fleet {
             Links::Proxied => PeerLinks::between(&seats).await?,
             Links::Direct => PeerLinks::default(),
         };
-        // reqwest requires a default provider of cryptography even for plain HTTP. Installing it again has no effect.
+        // reqwest requires a default provider of cryptography even for plain HTTP. Installing it
+        // again has no effect.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Ok(Self {
             name: name.to_owned(),
@@ -196,7 +201,8 @@ impl Fleet {
         self.seat(member)?.cluster.apply(yaml).await
     }
 
-    /// The namespace in `host` of the objects that an owner has in `namespace`, if no grant names another.
+    /// The namespace in `host` of the objects that an owner has in `namespace`, if no grant names
+    /// another.
     pub fn namespace_in(&self, host: &str, owner: &str, namespace: &str) -> Result<String> {
         let same = self.plan(host)?.owner == owner;
         Ok(if same {
@@ -250,7 +256,8 @@ impl Fleet {
         self.block(b, a)
     }
 
-    /// No byte that `from` sends arrives at `to`, whichever of them has dialled, and neither gets an error.
+    /// No byte that `from` sends arrives at `to`, whichever of them has dialled, and neither gets
+    /// an error.
     pub fn block(&self, from: &str, to: &str) -> Result<()> {
         self.links.block(from, to)
     }
@@ -302,7 +309,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Keeps all processes running when this process ends, until [`workspace::end_kept`] ends them by the fleet's name.
+    /// Keeps all processes running when this process ends, until [`workspace::end_kept`] ends them
+    /// by the fleet's name.
     pub fn leave_running(mut self) -> Result<()> {
         self.ended = true;
         let mut processes = Vec::new();
@@ -383,7 +391,8 @@ fn turn_files() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Waits until no fleet runs, and keeps new fleets from starting: for a story that needs all processors.
+/// Waits until no fleet runs, and keeps new fleets from starting: for a story that needs all
+/// processors.
 pub(crate) async fn all_turns() -> io::Result<Vec<FileLock>> {
     let mut turns = Vec::new();
     for file in turn_files() {

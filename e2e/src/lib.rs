@@ -1,4 +1,5 @@
-//! Black-box tests of Hanse: what a test needs to start real control planes and operators and to cause real faults.
+//! Black-box tests of Hanse: what a test needs to start real control planes and operators and to
+//! cause real faults.
 //!
 //! | module | what it is |
 //! |---|---|
@@ -17,8 +18,9 @@
 //! | [`package`] | the image, the chart and the plugin as users get them |
 //! | [`real`] | clusters with real kubelets, which run those packages |
 //!
-//! Nothing here depends on the operator's code. The operator is started with its flags and observed through Kubernetes
-//! objects. The tests need Go and Rust; only [`real`] needs root and a container runtime.
+//! Nothing here depends on the operator's code. The operator is started with its flags and observed
+//! through Kubernetes objects. The tests need Go and Rust; only [`real`] needs root and a container
+//! runtime.
 
 mod binaries;
 pub mod browser;

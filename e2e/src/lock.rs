@@ -1,4 +1,5 @@
-//! Locks between processes: tests run in several processes and share builds, ports and the machine's two cores.
+//! Locks between processes: tests run in several processes and share builds, ports and the
+//! machine's two cores.
 
 use std::{
     fs::{self, File},
@@ -11,10 +12,12 @@ use anyhow::anyhow;
 
 use crate::condition::await_condition;
 
-/// Longer than the longest work under a lock: the first build of the control plane on a slow machine.
+/// Longer than the longest work under a lock: the first build of the control plane on a slow
+/// machine.
 const PATIENCE: Duration = Duration::from_hours(1);
 
-/// A lock on a file. The kernel releases it when this is dropped or when the process ends, for whatever reason.
+/// A lock on a file. The kernel releases it when this is dropped or when the process ends, for
+/// whatever reason.
 #[derive(Debug)]
 pub(crate) struct FileLock {
     _file: File,
@@ -26,7 +29,8 @@ impl FileLock {
         Self::acquire_any(std::slice::from_ref(&path)).await
     }
 
-    /// Waits for the lock on whichever of `paths` is free first: a semaphore with as many permits as paths.
+    /// Waits for the lock on whichever of `paths` is free first: a semaphore with as many permits
+    /// as paths.
     pub(crate) async fn acquire_any(paths: &[&Path]) -> io::Result<Self> {
         let files = paths
             .iter()

@@ -16,7 +16,8 @@ use tokio::{
 
 use crate::{SOON, await_condition};
 
-/// Starts a mover in `work/ROLE`. The secret is `work/password`, and a follower copies once and then at each request.
+/// Starts a mover in `work/ROLE`. The secret is `work/password`, and a follower copies once and
+/// then at each request.
 pub fn mover(operator: &Path, work: &Path, role: &str, data: u16, status: u16) -> Result<Child> {
     for directory in ["volumes/data", "store"] {
         fs::create_dir_all(work.join(role).join(directory))?;

@@ -97,7 +97,8 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// Starts one whose data directory is empty; without an entry, it waits for another operator of its member.
+    /// Starts one whose data directory is empty; without an entry, it waits for another operator of
+    /// its member.
     pub fn start(
         binary: &Path,
         testbed: &Testbed,
@@ -151,12 +152,14 @@ impl Operator {
         std::fs::remove_dir_all(self.flags.data_dir.join("ledger"))
     }
 
-    /// Copies its replicas of the ledger to `folder`, as a snapshot of the volume does. To be called while it does not run.
+    /// Copies its replicas of the ledger to `folder`, as a snapshot of the volume does. To be
+    /// called while it does not run.
     pub fn copy_ledger(&self, folder: &Path) -> std::io::Result<()> {
         copy(&self.flags.data_dir.join("ledger"), folder)
     }
 
-    /// Its replicas are again what they were when they were copied to `folder`. To be called while it does not run.
+    /// Its replicas are again what they were when they were copied to `folder`. To be called while
+    /// it does not run.
     pub fn restore_ledger(&self, folder: &Path) -> std::io::Result<()> {
         self.lose_ledger()?;
         copy(folder, &self.flags.data_dir.join("ledger"))
@@ -227,7 +230,8 @@ impl Operator {
     }
 
     async fn get(&self, route: &str) -> reqwest::Result<reqwest::Response> {
-        // Plain HTTP: reading the machine's certificates for each request would take longer than the request.
+        // Plain HTTP: reading the machine's certificates for each request would take longer than
+        // the request.
         let client = reqwest::Client::builder()
             .no_proxy()
             .tls_certs_only([])

@@ -1,5 +1,6 @@
-//! The files of a release, written without Docker or Helm: the operator's OCI image, the chart, the plugin's archive, its krew
-//! manifest and the checksums. They are for the architecture of this machine.
+//! The files of a release, written without Docker or Helm: the operator's OCI image, the chart, the
+//! plugin's archive, its krew manifest and the checksums. They are for the architecture of this
+//! machine.
 
 mod archive;
 mod image;
@@ -29,7 +30,8 @@ const PLUGIN: &str = "/usr/local/bin/kubectl-hanse";
 const CHECKSUMS: &str = "SHA256SUMS";
 const LICENCES: [&str; 2] = ["LICENSE", "NOTICE"];
 
-/// The CA bundles of Debian and Fedora. The operator verifies the webhook of `notify` with the bundle.
+/// The CA bundles of Debian and Fedora. The operator verifies the webhook of `notify` with the
+/// bundle.
 const CA_BUNDLES: [&str; 2] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -100,8 +102,8 @@ impl Packages {
         Ok(fs::write(self.plugin(), gzip(&plugin.to_tar()?)?)?)
     }
 
-    /// Writes the krew manifest and the checksums for the packages of all architectures in the directory. `url` is where they will be
-    /// published.
+    /// Writes the krew manifest and the checksums for the packages of all architectures in the
+    /// directory. `url` is where they will be published.
     pub fn write_index(&self, url: &str) -> Result<()> {
         let mut platforms = Vec::new();
         for architecture in ["amd64", "arm64"] {
@@ -148,7 +150,8 @@ impl Packages {
         Ok(fs::write(self.directory.join(CHECKSUMS), sums)?)
     }
 
-    /// Writes the plugin's image, for Jobs. It has the name `kubectl-hanse`, beside the operator's repository.
+    /// Writes the plugin's image, for Jobs. It has the name `kubectl-hanse`, beside the operator's
+    /// repository.
     pub async fn write_plugin_image(&self, plugin: &Path) -> Result<PathBuf> {
         let registry = self
             .repository
@@ -211,7 +214,8 @@ impl Packages {
         Ok(files)
     }
 
-    /// Writes the image of an operator of version 0.1.0 that [`crate::Release::of_commit`] has built, and returns its path.
+    /// Writes the image of an operator of version 0.1.0 that [`crate::Release::of_commit`] has
+    /// built, and returns its path.
     pub(crate) async fn write_released_image(&self, operator: &Path) -> Result<PathBuf> {
         let path = self.directory.with_file_name("released.tar");
         // Without optimisation, the parser of expressions overflows the default stack of a thread.

@@ -1,7 +1,8 @@
-//! Real `SQLite` in both journal modes, Redis and git write all the time, while two movers and a fence copy their files with
-//! `consistency: Paused`. Each copy has to open.
+//! Real `SQLite` in both journal modes, Redis and git write all the time, while two movers and a
+//! fence copy their files with `consistency: Paused`. Each copy has to open.
 //!
-//! The writers and the fence share a process namespace, as in a pod. This program answers the fence in place of an operator.
+//! The writers and the fence share a process namespace, as in a pod. This program answers the fence
+//! in place of an operator.
 
 pub mod large;
 
@@ -46,7 +47,8 @@ for mode in wal delete; do
 done
 git init -q repository";
 
-/// Each database moves an amount between two random accounts a hundred times a second, which changes about 1 % of it for each copy.
+/// Each database moves an amount between two random accounts a hundred times a second, which
+/// changes about 1 % of it for each copy.
 const WRITE: &str = r#"for mode in wal delete; do
   while sleep 0.01; do
     echo "BEGIN; UPDATE accounts SET balance = balance + 1, padding = randomblob(950) WHERE id = $((RANDOM * 3));
@@ -62,7 +64,8 @@ for ((number = 1; ; number++)); do
   sleep 0.05
 done"#;
 
-/// Opens a duplicate of the follower's volume, as a successor would. Prints a number that each writer raises.
+/// Opens a duplicate of the follower's volume, as a successor would. Prints a number that each
+/// writer raises.
 const CHECK: &str = "set -e; rm -rf opened; cp -a follower/volumes/data opened; cd opened
 for mode in wal delete; do
   [ \"$(sqlite3 $mode.db 'PRAGMA integrity_check; SELECT sum(balance) FROM accounts' | xargs)\" = 'ok 0' ]

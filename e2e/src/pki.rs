@@ -32,7 +32,8 @@ pub enum PkiError {
     },
 }
 
-/// The certificate authority of one cluster and the certificates that it has issued, in one directory.
+/// The certificate authority of one cluster and the certificates that it has issued, in one
+/// directory.
 #[derive(Debug)]
 pub(crate) struct Pki {
     directory: PathBuf,
@@ -45,7 +46,8 @@ pub(crate) struct CertifiedKeyFiles {
 }
 
 impl Pki {
-    /// Creates all keys and certificates in `directory`. The API server's is for the loopback and for `addresses`.
+    /// Creates all keys and certificates in `directory`. The API server's is for the loopback and
+    /// for `addresses`.
     pub(crate) fn create(directory: &Path, addresses: &[IpAddr]) -> Result<Self, PkiError> {
         let pki = Self {
             directory: directory.to_owned(),
@@ -89,7 +91,8 @@ impl Pki {
         self.directory.join("ca.crt")
     }
 
-    /// The certificate and key issued as `name`: `server`, `admin`, `operator`, `controller-manager` or `scheduler`.
+    /// The certificate and key issued as `name`: `server`, `admin`, `operator`,
+    /// `controller-manager` or `scheduler`.
     pub(crate) fn certified_key(&self, name: &str) -> CertifiedKeyFiles {
         CertifiedKeyFiles {
             certificate: self.directory.join(format!("{name}.crt")),

@@ -1,8 +1,9 @@
 //! Free loopback ports, each given to one process only.
 //!
-//! A port that the kernel chose for a listener and that was closed again is soon used by another test or by an outgoing
-//! connection. So ports are taken from below the range of outgoing connections, with a counter in a file under a lock.
-//! A port also stays free between the end of a process and its restart.
+//! A port that the kernel chose for a listener and that was closed again is soon used by another
+//! test or by an outgoing connection. So ports are taken from below the range of outgoing
+//! connections, with a counter in a file under a lock. A port also stays free between the end of a
+//! process and its restart.
 
 use std::{
     fs, io,

@@ -61,8 +61,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts `command` and appends its standard output and standard error to `log`. `reaper` kills it if this process
-    /// is killed.
+    /// Starts `command` and appends its standard output and standard error to `log`. `reaper` kills
+    /// it if this process is killed.
     pub(crate) fn spawn(
         name: &str,
         mut command: Command,
@@ -79,7 +79,8 @@ impl Process {
             .open(log)
             .map_err(at)?;
         let errors = output.try_clone().map_err(at)?;
-        // In a group of its own it gets no SIGINT from Ctrl-C. Only this process does, and ends its children itself.
+        // In a group of its own it gets no SIGINT from Ctrl-C. Only this process does, and ends its
+        // children itself.
         let child = command
             .stdin(Stdio::null())
             .stdout(output)
@@ -123,11 +124,12 @@ impl Process {
         }
     }
 
-    /// Sends SIGSTOP, and returns once all its threads have stopped: the kernel still accepts connections to it, but no
-    /// request is answered.
+    /// Sends SIGSTOP, and returns once all its threads have stopped: the kernel still accepts
+    /// connections to it, but no request is answered.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
-        // The signal takes effect later than this call on a busy machine. An error means that the process has ended.
+        // The signal takes effect later than this call on a busy machine. An error means that the
+        // process has ended.
         let _ = waitid(
             WaitId::Pid(self.group),
             WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT,
@@ -172,7 +174,8 @@ impl Process {
     }
 
     fn signal(&self, signal: Signal) {
-        // After the child has been waited for, its group no longer exists, and another process may have the id.
+        // After the child has been waited for, its group no longer exists, and another process may
+        // have the id.
         if self.child.id().is_some() {
             let _ = kill_process_group(self.group, signal);
         }
@@ -188,10 +191,12 @@ impl Drop for Process {
     }
 }
 
-/// A process that kills the children of this process when this process ends without running destructors.
+/// A process that kills the children of this process when this process ends without running
+/// destructors.
 ///
-/// It reads process groups from its standard input. This process holds the other end of that pipe. The kernel closes it
-/// when this process ends, for whatever reason. The reaper then kills every adopted group that was not released.
+/// It reads process groups from its standard input. This process holds the other end of that pipe.
+/// The kernel closes it when this process ends, for whatever reason. The reaper then kills every
+/// adopted group that was not released.
 #[derive(Debug)]
 pub(crate) struct Reaper {
     stdin: Mutex<ChildStdin>,
@@ -232,7 +237,8 @@ impl Reaper {
 
     fn tell(&self, sign: char, group: Pid) {
         let mut stdin = self.stdin.lock().unwrap_or_else(PoisonError::into_inner);
-        // Writing fails if the reaper has been killed. Then the children still end when they are dropped.
+        // Writing fails if the reaper has been killed. Then the children still end when they are
+        // dropped.
         let _ = writeln!(stdin, "{sign}{}", group.as_raw_nonzero());
     }
 }

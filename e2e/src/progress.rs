@@ -1,7 +1,8 @@
 //! Runs a long build and shows its progress.
 //!
-//! On a terminal one line is redrawn; elsewhere a line is printed every ten seconds. It writes to standard error
-//! directly, because the test harness captures the output of `eprintln!` until the test is over.
+//! On a terminal one line is redrawn; elsewhere a line is printed every ten seconds. It writes to
+//! standard error directly, because the test harness captures the output of `eprintln!` until the
+//! test is over.
 
 use std::{
     collections::VecDeque,
@@ -137,7 +138,8 @@ impl<'a> Display<'a> {
         let Steps {
             title, unit, total, ..
         } = self.steps;
-        // What earlier builds left in the compiler's cache is not compiled again, and for a while that may be all.
+        // What earlier builds left in the compiler's cache is not compiled again, and for a while
+        // that may be all.
         let count = match (done, total) {
             (0, _) => format!("no {unit} so far"),
             (_, Some(total)) => format!("{done} of at most {total} {unit}"),

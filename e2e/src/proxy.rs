@@ -1,13 +1,14 @@
-//! A TCP link that can fail. Each direction passes, delays or holds bytes. The link as a whole can refuse or cut
-//! connections.
+//! A TCP link that can fail. Each direction passes, delays or holds bytes. The link as a whole can
+//! refuse or cut connections.
 //!
 //! ```text
 //! dialler ──► listener ──► [Forward]  ──► target
 //!         ◄──          ◄── [Backward] ◄──
 //! ```
 //!
-//! A blackholed direction delivers its bytes when it passes again, as TCP does by retransmission. No byte is lost or
-//! reordered within a connection, because TCP guarantees that even over a network that fails.
+//! A blackholed direction delivers its bytes when it passes again, as TCP does by retransmission.
+//! No byte is lost or reordered within a connection, because TCP guarantees that even over a
+//! network that fails.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -30,7 +31,8 @@ const PIECE_BYTES: usize = 16 * 1024;
 /// Pieces that are read and not yet written, in one direction of one connection.
 const PIECES_IN_FLIGHT: usize = 64;
 
-/// How much later a piece arrives that had to be sent again: the shortest timeout of TCP on Linux, and a way of 100 ms.
+/// How much later a piece arrives that had to be sent again: the shortest timeout of TCP on Linux,
+/// and a way of 100 ms.
 const SENT_AGAIN: Duration = Duration::from_millis(300);
 
 /// One of the two directions of a link.
@@ -49,7 +51,8 @@ pub enum Flow {
     Pass,
     /// They arrive later by this time.
     Delay(Duration),
-    /// Each piece arrives later by another time up to this, and one in fifty as if it had to be sent again.
+    /// Each piece arrives later by another time up to this, and one in fifty as if it had to be
+    /// sent again.
     Jitter(Duration),
     /// They do not arrive as long as this lasts. Neither side gets an error.
     Blackhole,
@@ -112,7 +115,8 @@ impl Proxy {
         });
     }
 
-    /// Refuses new connections and ends the open ones, as a machine does on which the target process does not run.
+    /// Refuses new connections and ends the open ones, as a machine does on which the target
+    /// process does not run.
     pub fn refuse(&self) {
         self.state.send_modify(|state| state.refuses = true);
         self.cut();
@@ -125,7 +129,8 @@ impl Proxy {
         });
     }
 
-    /// Drops all further bytes of the open connections without closing them, as after a power cut of the target; new ones pass.
+    /// Drops all further bytes of the open connections without closing them, as after a power cut
+    /// of the target; new ones pass.
     pub fn forget(&self) {
         self.state
             .send_modify(|state| std::mem::take(&mut state.forgotten).cancel());
@@ -160,9 +165,11 @@ async fn serve(
     loop {
         let refuses = changes.borrow_and_update().refuses;
         match (&listener, refuses) {
-            // While a listener exists, the kernel accepts every connection. So refusing means to close the listener.
+            // While a listener exists, the kernel accepts every connection. So refusing means to
+            // close the listener.
             (Some(_), true) => listener = None,
-            // The port may still be taken by a connection that is being closed: tried again until it is free.
+            // The port may still be taken by a connection that is being closed: tried again until
+            // it is free.
             (None, false) => listener = TcpListener::bind(address).await.ok(),
             (Some(_), false) | (None, true) => {}
         }
@@ -190,7 +197,8 @@ async fn relay(dialler: TcpStream, target: SocketAddr, changes: watch::Receiver<
     let forgotten = changes.borrow().forgotten.clone();
     let carried = async {
         let target = TcpStream::connect(target).await?;
-        // Requests and answers are smaller than a packet. Nagle's algorithm would add 40 ms to each.
+        // Requests and answers are smaller than a packet. Nagle's algorithm would add 40 ms to
+        // each.
         dialler.set_nodelay(true)?;
         target.set_nodelay(true)?;
         let (from_dialler, to_dialler) = dialler.into_split();
@@ -244,8 +252,8 @@ async fn carry(
     tokio::try_join!(read, write).map(drop)
 }
 
-/// Waits until a piece that was read at `read_at` may arrive. Follows every change of the flow meanwhile. `fate` decides what jitter does
-/// to it.
+/// Waits until a piece that was read at `read_at` may arrive. Follows every change of the flow
+/// meanwhile. `fate` decides what jitter does to it.
 async fn due(
     direction: Direction,
     read_at: Instant,

@@ -1,4 +1,5 @@
-//! Clusters that run real pods: kubelet, kube-proxy, containerd and `CoreDNS`, each cluster on a [`Machine`] of its own.
+//! Clusters that run real pods: kubelet, kube-proxy, containerd and `CoreDNS`, each cluster on a
+//! [`Machine`] of its own.
 //!
 //! ```text
 //!  lubeck 192.0.2.11     bergen 192.0.2.12     riga 192.0.2.13      one network namespace each; the same pod range
@@ -6,8 +7,9 @@
 //!                     Switch 192.0.2.1                              a fourth namespace, with the clients; no uplink
 //! ```
 //!
-//! The machines have the packaged image of the operator and [`POD_IMAGE`]. Nothing is installed in their clusters. Every namespace ends
-//! with its process, so the host's network and mounts never change.
+//! The machines have the packaged image of the operator and [`POD_IMAGE`]. Nothing is installed in
+//! their clusters. Every namespace ends with its process, so the host's network and mounts never
+//! change.
 
 mod client;
 pub mod data;
@@ -78,7 +80,8 @@ pub struct RealFleet {
 }
 
 impl RealFleet {
-    /// Packages this checkout and boots the machines. Waits until no other fleet runs: these need all of two cores.
+    /// Packages this checkout and boots the machines. Waits until no other fleet runs: these need
+    /// all of two cores.
     pub async fn start(name: &str, machine_names: &[&str]) -> Result<Self> {
         Self::start_with(name, machine_names, Family::Ipv4, &[]).await
     }
@@ -185,8 +188,8 @@ impl RealFleet {
         Ok(())
     }
 
-    /// Requests a page from `port` of each machine in turn until `work` ends, and fails with the first failed request. Returns the number
-    /// of requests.
+    /// Requests a page from `port` of each machine in turn until `work` ends, and fails with the
+    /// first failed request. Returns the number of requests.
     pub async fn under_load(
         &self,
         port: u16,

@@ -1,4 +1,5 @@
-//! The sources and programs of one version of Hanse: this checkout, or a released commit built from the Git history.
+//! The sources and programs of one version of Hanse: this checkout, or a released commit built from
+//! the Git history.
 
 use std::{fs, path::PathBuf};
 
@@ -25,7 +26,8 @@ impl Release {
         })
     }
 
-    /// A released commit. Its first use builds it, which takes minutes; only its sources and two programs are kept.
+    /// A released commit. Its first use builds it, which takes minutes; only its sources and two
+    /// programs are kept.
     pub async fn of_commit(commit: &str) -> Result<Self> {
         let sources = workspace::target_dir().join("releases").join(commit);
         let binaries = Binaries::in_directory(&sources);
@@ -46,7 +48,8 @@ impl Release {
                 "--locked",
                 &profile,
                 "--profile=released",
-                // In a shared directory, Cargo could take the crates of another release for this release's crates.
+                // In a shared directory, Cargo could take the crates of another release for this
+                // release's crates.
                 "--target-dir=target",
                 "--bin=hanse-operator",
                 "--bin=kubectl-hanse",

@@ -1,7 +1,9 @@
-//! The control plane's programs, as one binary that `go build` builds from `e2e/testbed/`, and kubectl beside it.
+//! The control plane's programs, as one binary that `go build` builds from `e2e/testbed/`, and
+//! kubectl beside it.
 //!
-//! They are built once and cached in the build directory under a hash of its sources and settings. The first build
-//! compiles all of Kubernetes and takes minutes. It is done under a lock, because tests run in several processes.
+//! They are built once and cached in the build directory under a hash of its sources and settings.
+//! The first build compiles all of Kubernetes and takes minutes. It is done under a lock, because
+//! tests run in several processes.
 
 mod installed;
 
@@ -28,7 +30,8 @@ const HELM: &str = "v4.2.4";
 /// The oldest Go that can read `go.mod`.
 const GO: &str = "1.26";
 
-/// The name of the binary beside that of the control plane, which `go build` takes from its directory.
+/// The name of the binary beside that of the control plane, which `go build` takes from its
+/// directory.
 const KUBECTL: &str = "kubectl";
 
 /// Go programs that are built together.
@@ -65,11 +68,12 @@ const NODE: Programs = Programs {
     ],
 };
 
-/// No debug information, which the linker would drop. No inlining outside the standard library, where a control plane spends
-/// little of its time and the compiler most of its own.
+/// No debug information, which the linker would drop. No inlining outside the standard library,
+/// where a control plane spends little of its time and the compiler most of its own.
 const COMPILER_FLAGS: [&str; 2] = ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"];
 
-/// The same for every Go command, because a command with other flags would compile everything again.
+/// The same for every Go command, because a command with other flags would compile everything
+/// again.
 const ENVIRONMENT: [(&str, &str); 4] = [
     ("CGO_ENABLED", "0"),
     ("GOFLAGS", "-trimpath -buildvcs=false"),
@@ -77,8 +81,8 @@ const ENVIRONMENT: [(&str, &str); 4] = [
     ("GOWORK", "off"),
 ];
 
-/// Has Go collect garbage when the memory in use has grown fivefold instead of twofold: a control plane is small, and most of what it
-/// does while it starts is to collect.
+/// Has Go collect garbage when the memory in use has grown fivefold instead of twofold: a control
+/// plane is small, and most of what it does while it starts is to collect.
 pub(crate) const FEWER_COLLECTIONS: (&str, &str) = ("GOGC", "400");
 
 /// The binary could not be built or started.
@@ -135,8 +139,8 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Builds the binary if it does not exist yet. The processes started from it are killed when this process ends, for
-    /// whatever reason, unless they are left running on purpose.
+    /// Builds the binary if it does not exist yet. The processes started from it are killed when
+    /// this process ends, for whatever reason, unless they are left running on purpose.
     pub async fn ready() -> Result<Self, TestbedError> {
         let directory = ensure_built(&CONTROL_PLANE, &Installed::from_environment()?).await?;
         let binary = directory.join("testbed");
@@ -186,8 +190,8 @@ impl Testbed {
     }
 }
 
-/// Builds a controller of another project, by its name in `e2e/testbed/controller.sh`. Returns the directory with the program
-/// `controller` and the file `crds.yaml`.
+/// Builds a controller of another project, by its name in `e2e/testbed/controller.sh`. Returns the
+/// directory with the program `controller` and the file `crds.yaml`.
 pub async fn build_controller(name: &str) -> anyhow::Result<PathBuf> {
     let directory = workspace::target_dir().join("testbed").join(name);
     let mut build = Command::new(workspace::root().join("e2e/testbed/controller.sh"));
@@ -283,7 +287,8 @@ async fn build(
         title,
         unit: "packages compiled",
         total: Some(text(&packages.stdout).lines().count()),
-        // `go build -v` prints the name of each package that it compiles, and nothing else unless there is an error.
+        // `go build -v` prints the name of each package that it compiles, and nothing else unless
+        // there is an error.
         counts: |line| !line.starts_with('#') && !line.contains(' '),
     };
     let mut command = go(sources, &["build", "-v", "-ldflags", &linker_flags()]);
@@ -292,7 +297,8 @@ async fn build(
         .arg("-o")
         .arg(directory)
         .args(arguments)
-        // The compiler and the linker are Go programs too. The limit holds for each of their processes.
+        // The compiler and the linker are Go programs too. The limit holds for each of their
+        // processes.
         .envs([("GOGC", "800"), ("GOMEMLIMIT", "2560MiB")]);
     let finished = run_visibly(steps, command)
         .await
@@ -344,7 +350,8 @@ fn text(output: &[u8]) -> String {
     String::from_utf8_lossy(output).trim().to_owned()
 }
 
-/// Without these, `/version` contains no number, and every comparison of versions (Helm's `kubeVersion`) fails.
+/// Without these, `/version` contains no number, and every comparison of versions (Helm's
+/// `kubeVersion`) fails.
 fn linker_flags() -> String {
     let (major, minor) = KUBERNETES
         .trim_start_matches('v')

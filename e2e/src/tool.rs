@@ -32,7 +32,8 @@ pub(crate) async fn output_of(name: &str, command: &mut Command, input: &str) ->
         .take()
         .context("a piped standard input is there")?;
     let running = async {
-        // Writing fails if the tool does not read its input. That is an error only if its exit code is one.
+        // Writing fails if the tool does not read its input. That is an error only if its exit code
+        // is one.
         let _ = stdin.write_all(input.as_bytes()).await;
         drop(stdin);
         child.wait_with_output().await

@@ -1,7 +1,7 @@
 //! The objects of one cluster, kept up to date by watches.
 //!
-//! Reading a view sends no request, so a test can read it twenty times a second without load on the API server. A view
-//! of a cluster that was killed keeps the last objects that it received.
+//! Reading a view sends no request, so a test can read it twenty times a second without load on the
+//! API server. A view of a cluster that was killed keeps the last objects that it received.
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
@@ -15,7 +15,8 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-/// Short, so that a restarted cluster is seen at once. Retries of one watcher on the loopback cost almost nothing.
+/// Short, so that a restarted cluster is seen at once. Retries of one watcher on the loopback cost
+/// almost nothing.
 const RETRY: Duration = Duration::from_millis(200);
 
 /// The objects of one cluster that show what the federation does.

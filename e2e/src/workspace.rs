@@ -15,7 +15,8 @@ pub fn root() -> PathBuf {
     crate_root.parent().unwrap_or(crate_root).to_owned()
 }
 
-/// The build directory that contains the running program, or the default one if the program is in none.
+/// The build directory that contains the running program, or the default one if the program is in
+/// none.
 #[must_use]
 pub fn target_dir() -> PathBuf {
     let from_program = std::env::current_exe().ok().and_then(|program| {
@@ -27,7 +28,8 @@ pub fn target_dir() -> PathBuf {
     from_program.unwrap_or_else(|| root().join("target"))
 }
 
-/// The Cargo profile of the running program, by its directory. The programs that it starts are built with the same.
+/// The Cargo profile of the running program, by its directory. The programs that it starts are
+/// built with the same.
 pub(crate) fn profile() -> String {
     let program = std::env::current_exe().unwrap_or_default();
     let built = program.strip_prefix(target_dir()).ok();
@@ -108,8 +110,8 @@ impl Drop for WorkDir {
 /// File in the directory of a run: the ids of the processes that were left running.
 const PROCESSES: &str = "processes";
 
-/// Ends the processes that runs called `name` have left running, and deletes the directories of these runs. Returns how
-/// many processes it has ended.
+/// Ends the processes that runs called `name` have left running, and deletes the directories of
+/// these runs. Returns how many processes it has ended.
 pub fn end_kept(name: &str) -> io::Result<usize> {
     let mut ended = 0;
     let all = target_dir().join("e2e").join(name);
@@ -130,8 +132,8 @@ pub fn end_kept(name: &str) -> io::Result<usize> {
     Ok(ended)
 }
 
-/// The listed processes of a directory that still run. Their command lines are checked, because the kernel may have
-/// given an id to another process.
+/// The listed processes of a directory that still run. Their command lines are checked, because the
+/// kernel may have given an id to another process.
 fn processes_left_in(directory: &Path) -> Vec<Pid> {
     let listed = fs::read_to_string(directory.join(PROCESSES)).unwrap_or_default();
     let works_here = |process: &Pid| {

@@ -29,8 +29,8 @@ pub fn workload(name: &str, namespace: &str, placement: &str, manifests: &[&str]
     )
 }
 
-/// A definition of a namespaced kind in group `hanse.example` whose objects may have any fields. Each of `versions` is what its
-/// version has besides, in flow style.
+/// A definition of a namespaced kind in group `hanse.example` whose objects may have any fields.
+/// Each of `versions` is what its version has besides, in flow style.
 #[must_use]
 pub fn definition(kind: &str, plural: &str, versions: &[&str]) -> String {
     const ANY: &str = "served: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}";
@@ -44,7 +44,8 @@ pub fn definition(kind: &str, plural: &str, versions: &[&str]) -> String {
     )
 }
 
-/// A stand-in for the CRD of another project's namespaced kind, with any fields and a status. Its plural is the kind with an `s`.
+/// A stand-in for the CRD of another project's namespaced kind, with any fields and a status. Its
+/// plural is the kind with an `s`.
 #[must_use]
 pub fn foreign_definition(group: &str, kind: &str) -> String {
     let plural = format!("{}s", kind.to_lowercase());

@@ -1,4 +1,5 @@
-//! Fences and movers fit into a cluster with a private registry, `SELinux`, full nodes and privileged containers.
+//! Fences and movers fit into a cluster with a private registry, `SELinux`, full nodes and
+//! privileged containers.
 
 use anyhow::{Result, ensure};
 use hanse_crds::names::DEFAULT_NAMESPACE;

@@ -1,4 +1,5 @@
-//! Applications as public charts render them. All steps share one fleet, each in a namespace of its own.
+//! Applications as public charts render them. All steps share one fleet, each in a namespace of its
+//! own.
 
 mod app;
 mod charts;
@@ -40,7 +41,8 @@ async fn public_applications_run_unchanged_and_keep_their_data() -> Result<()> {
         neighbours::injected_values_stay(&fleet).boxed_local(),
         neighbours::a_deleted_autoscaler_decides_nothing(&fleet).boxed_local(),
     ];
-    // Under load a member may count as silent, and a workload that cannot surge then stays in the other member for good.
+    // Under load a member may count as silent, and a workload that cannot surge then stays in the
+    // other member for good.
     let mut results = vec![neighbours::keda_is_divided_and_paused(&fleet).await];
     let concurrent = stream::iter(steps).buffer_unordered(7);
     results.extend(concurrent.collect::<Vec<_>>().await);

@@ -1,4 +1,5 @@
-//! The health checks of `charts/hanse/files/argocd-health.yaml`, on written cases and on the objects of a real member.
+//! The health checks of `charts/hanse/files/argocd-health.yaml`, on written cases and on the
+//! objects of a real member.
 
 mod sandbox;
 

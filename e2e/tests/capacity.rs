@@ -1,5 +1,5 @@
-//! Nothing is placed where it has no room: by the shape of nodes, on real nodes and pods. One fleet of three members of one owner;
-//! each has three nodes, none of which holds two pods of ten cores.
+//! Nothing is placed where it has no room: by the shape of nodes, on real nodes and pods. One fleet
+//! of three members of one owner; each has three nodes, none of which holds two pods of ten cores.
 
 use std::{fs, time::Duration};
 
@@ -213,7 +213,8 @@ async fn a_more_important_workload_gets_the_place_of_one_that_may_be_preempted(
     stays(fleet, &more, &[]).await
 }
 
-/// Waits until a simulation says that this workload would run like that. A measure of room is a second old at most.
+/// Waits until a simulation says that this workload would run like that. A measure of room is a
+/// second old at most.
 async fn await_simulated(fleet: &Fleet, workload: &str, moves: &str) -> Result<()> {
     let directory = WorkDir::create("capacity-simulated")?;
     let file = directory.path().join("workload.yaml");

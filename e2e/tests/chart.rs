@@ -22,7 +22,8 @@ use kube::Api;
 const RELEASE: &str = "hanse";
 const NAMESPACE: &str = "hanse-system";
 
-/// The API servers of the testbed do not have the kinds of the Prometheus operator. So requests to them disable these.
+/// The API servers of the testbed do not have the kinds of the Prometheus operator. So requests to
+/// them disable these.
 const WITHOUT_MONITORING: [&str; 2] = [
     "--set=metrics.serviceMonitor.enabled=false",
     "--set=metrics.prometheusRule.enabled=false",
@@ -59,7 +60,8 @@ const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
     "flowschema.flowcontrol.apiserver.k8s.io/hanse-system.hanse-lease",
 ];
 
-/// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
+/// The environment of a founder's container with `ci/found-values.yaml`, without variables that
+/// have `valueFrom`.
 const SETTINGS_OF_A_FOUNDER: [(&str, &str); 28] = [
     ("HANSE_ADMIN_LISTEN", "[::]:7444"),
     ("HANSE_CAPACITY", "Measured"),
@@ -124,8 +126,8 @@ fn all_values() -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Runs helm without a cluster and returns what it prints. An error contains the command and both outputs, because the
-/// findings of `helm lint` are on standard output.
+/// Runs helm without a cluster and returns what it prints. An error contains the command and both
+/// outputs, because the findings of `helm lint` are on standard output.
 async fn helm_alone(testbed: &Testbed, home: &WorkDir, arguments: &[&str]) -> Result<String> {
     let output = testbed
         .command("helm")
@@ -246,7 +248,8 @@ async fn objects_of_the_release(cluster: &Cluster) -> Result<String> {
         .await
 }
 
-/// The objects that must outlive the release, one line each: name, UID and, if it is being deleted, since when.
+/// The objects that must outlive the release, one line each: name, UID and, if it is being deleted,
+/// since when.
 async fn what_must_be_kept(cluster: &Cluster) -> Result<String> {
     cluster
         .kubectl(&[
@@ -410,7 +413,8 @@ async fn an_upgrade_changes_one_setting(cluster: &Cluster) -> Result<()> {
     let mut expected: BTreeMap<_, _> = SETTINGS_OF_A_FOUNDER.into();
     expected.insert("RUST_LOG", "debug");
     assert_eq!(settings(&container(cluster).await?), expected);
-    // The image of the operator is in no registry, so the pod was never ready; the upgrade replaces it all the same.
+    // The image of the operator is in no registry, so the pod was never ready; the upgrade replaces
+    // it all the same.
     await_condition("the pod has the new setting", SOON, async || {
         let filter = "--output=jsonpath={.spec.containers[0].env[?(@.name==\"RUST_LOG\")].value}";
         let pod = ["get", "pod", "hanse-0", "--namespace", NAMESPACE, filter];

@@ -1,4 +1,5 @@
-//! `kubectl hanse check` before and after installing, and shell completion through the real kubectl.
+//! `kubectl hanse check` before and after installing, and shell completion through the real
+//! kubectl.
 
 use anyhow::{Context, Result, ensure};
 use hanse_e2e::{

@@ -1,4 +1,5 @@
-//! One `ClusterProfile` per member, with the chart's rights, in a cluster that gets the CRD while its operator runs.
+//! One `ClusterProfile` per member, with the chart's rights, in a cluster that gets the CRD while
+//! its operator runs.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ const HEALTH: &str =
     "{.status.conditions[*].type} {.status.conditions[*].status} {.status.conditions[*].reason}";
 const HEALTHY: &str = "ControlPlaneHealthy True LeaseHeld";
 
-/// Three times the pause between two comparisons of the members, and the first four retries of a backoff.
+/// Three times the pause between two comparisons of the members, and the first four retries of a
+/// backoff.
 const QUIET_FOR: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -199,8 +201,9 @@ fn log_lines(fleet: &Fleet, member: &str) -> Result<Vec<String>> {
     Ok(lines.map(str::to_owned).collect())
 }
 
-/// The requests for `ClusterProfile`s of a namespace that an API server has served, except watches. The garbage collector lists all
-/// namespaces. The metric omits requests that get 403 or 404, so the review with which the operator begins each attempt counts too.
+/// The requests for `ClusterProfile`s of a namespace that an API server has served, except watches.
+/// The garbage collector lists all namespaces. The metric omits requests that get 403 or 404, so
+/// the review with which the operator begins each attempt counts too.
 async fn requests(fleet: &Fleet, member: &str) -> Result<u64> {
     let metrics = fleet.kubectl(member, &["get", "--raw=/metrics"]).await?;
     let series = metrics.lines().filter(|it| {

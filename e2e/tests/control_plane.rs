@@ -1,4 +1,5 @@
-//! A member's API server hangs while its nodes run on: nothing moves, and what was reported does not count as news.
+//! A member's API server hangs while its nodes run on: nothing moves, and what was reported does
+//! not count as news.
 
 use std::time::Duration;
 
@@ -19,8 +20,9 @@ const WEB: Workload = Workload {
 async fn an_api_server_that_hangs_is_shown_and_moves_nothing() -> Result<()> {
     let mut fleet = Fleet::of_one_owner("control-plane", "amber", MEMBERS, "shop").await?;
     let web = yaml::workload("web", "shop", "{}", &[&yaml::deployment("web", 6)]);
-    // The controllers of Kubernetes take the nodes for dead when they come back before these have said that they live, and the
-    // simulated kubelets do not set the pods right afterwards, as real ones do.
+    // The controllers of Kubernetes take the nodes for dead when they come back before these have
+    // said that they live, and the simulated kubelets do not set the pods right afterwards, as real
+    // ones do.
     let web = yaml::with_failover(&web, "{unhealthyAfter: Never}");
     fleet.apply_yaml("lubeck", &web).await?;
     let even = MEMBERS.map(|member| (member, 2));

@@ -1,5 +1,6 @@
-//! What other controllers do to the objects of a workload: jobs end, autoscalers scale, a namespace is deleted, a rollout
-//! takes its time. One fleet of three members of one owner; each story has a namespace of its own.
+//! What other controllers do to the objects of a workload: jobs end, autoscalers scale, a namespace
+//! is deleted, a rollout takes its time. One fleet of three members of one owner; each story has a
+//! namespace of its own.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -106,7 +107,8 @@ async fn an_autoscaler_decides_the_count(fleet: &Fleet) -> Result<()> {
     Ok(())
 }
 
-/// Its limits are divided like replicas, and a Deployment starts with its part of the minimum. Where it needs more, others give some away.
+/// Its limits are divided like replicas, and a Deployment starts with its part of the minimum.
+/// Where it needs more, others give some away.
 async fn an_autoscaler_in_the_workload_is_divided(fleet: &Fleet) -> Result<()> {
     let web = deployment("web", 1);
     let autoscaler = "{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: web}, spec: \

@@ -1,5 +1,6 @@
-//! A kind that only its definition and its author know: it is divided by the subresource that the definition declares, judged by
-//! the rules of its author, and stopped by its count. Nobody runs a controller here: the story writes the status.
+//! A kind that only its definition and its author know: it is divided by the subresource that the
+//! definition declares, judged by the rules of its author, and stopped by its count. Nobody runs a
+//! controller here: the story writes the status.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! A user watches the federation in Chromium. Each step leaves a screenshot in `target/screenshots`.
+//! A user watches the federation in Chromium. Each step leaves a screenshot in
+//! `target/screenshots`.
 
 use std::{fs, io::Write as _, path::Path};
 

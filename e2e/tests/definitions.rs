@@ -131,7 +131,8 @@ async fn an_api_server_accepts_definitions_and_examples_and_keeps_running_when_l
     Ok(())
 }
 
-/// A YAML block in `docs/` is a whole object, a patch of the `spec` of `examples/web.yaml`, or chart values.
+/// A YAML block in `docs/` is a whole object, a patch of the `spec` of `examples/web.yaml`, or
+/// chart values.
 async fn apply_examples_of_the_manual(fleet: &mut Fleet) -> Result<()> {
     let directory = WorkDir::create("manual")?;
     let file = directory.path().join("example.yaml");
@@ -196,7 +197,8 @@ spec:
       indented
 ";
 
-/// The plugin reads files as kubectl does, and what it writes means the same to kubectl and to the API server.
+/// The plugin reads files as kubectl does, and what it writes means the same to kubectl and to the
+/// API server.
 async fn what_the_plugin_wraps_is_what_kubectl_reads(fleet: &Fleet) -> Result<()> {
     let directory = WorkDir::create("wrap")?;
     let path = directory.path().join("words.yaml");
@@ -241,8 +243,8 @@ async fn what_the_plugin_wraps_is_what_kubectl_reads(fleet: &Fleet) -> Result<()
     Ok(())
 }
 
-/// The ledger takes exactly those descriptions of a member that an API server can hold: any other would be refused in every
-/// other cluster.
+/// The ledger takes exactly those descriptions of a member that an API server can hold: any other
+/// would be refused in every other cluster.
 async fn agree_on_descriptions(fleet: &Fleet) -> Result<()> {
     for (at, attributes) in descriptions().iter().enumerate() {
         let mut spec = serde_json::to_value(attributes)?;

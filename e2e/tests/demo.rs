@@ -1,4 +1,5 @@
-//! `cargo demo` is the first command of the README. It edits `examples/web.yaml`, so a change of that example can break it.
+//! `cargo demo` is the first command of the README. It edits `examples/web.yaml`, so a change of
+//! that example can break it.
 
 use anyhow::{Context as _, Result, ensure};
 use hanse_e2e::workspace;
@@ -27,7 +28,8 @@ async fn the_demo_serves_its_client_again_after_the_leader_is_killed() -> Result
     Ok(())
 }
 
-/// Runs the commands between the start and the end of the demo, and compares their output with the page.
+/// Runs the commands between the start and the end of the demo, and compares their output with the
+/// page.
 async fn follow_the_page(events: &[Value]) -> Result<()> {
     let kubeconfig = events
         .iter()
@@ -46,7 +48,8 @@ async fn follow_the_page(events: &[Value]) -> Result<()> {
             "the page shows `{shown}`, but the commands printed:\n{printed}"
         );
     }
-    // The last block prints a status too, which must not pass for the output of the earlier commands.
+    // The last block prints a status too, which must not pass for the output of the earlier
+    // commands.
     run_in_shell(first.lines().chain(last.lines()), kubeconfig).await?;
     Ok(())
 }

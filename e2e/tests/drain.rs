@@ -1,4 +1,5 @@
-//! A member's owner takes it out of use: `kubectl hanse drain`, `uncordon`, `cordon` and `revoke` on three real control planes.
+//! A member's owner takes it out of use: `kubectl hanse drain`, `uncordon`, `cordon` and `revoke`
+//! on three real control planes.
 
 use std::{process::Stdio, time::Duration};
 
@@ -67,7 +68,8 @@ async fn a_drain_takes_nothing_that_is_not_ready_elsewhere(fleet: &Fleet) -> Res
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        // The members are read in the order of their names: what leaves bergen is seen there or elsewhere.
+        // The members are read in the order of their names: what leaves bergen is seen there or
+        // elsewhere.
         let shares = fleet.ready_shares(&WEB).await?;
         ensure!(
             shares.values().sum::<i32>() >= 6,

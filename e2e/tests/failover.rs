@@ -1,8 +1,9 @@
-//! Clusters are killed and restarted. Their replicas are started elsewhere, and those in other clusters keep running.
+//! Clusters are killed and restarted. Their replicas are started elsewhere, and those in other
+//! clusters keep running.
 //!
-//! Each of three owners has a cluster that votes. The owner of the workload has a second cluster, the home of the
-//! workload, which never votes and so never leads. First a follower is killed, then the leader. The tests read the
-//! state from the home's API server.
+//! Each of three owners has a cluster that votes. The owner of the workload has a second cluster,
+//! the home of the workload, which never votes and so never leads. First a follower is killed, then
+//! the leader. The tests read the state from the home's API server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,8 +105,9 @@ async fn await_a_share_of_all(fleet: &Fleet, replicas: i32) -> Result<()> {
     Ok(())
 }
 
-/// Kills a member. Waits until its lease is `Lost` in the home and the others run all replicas. Until then no other
-/// member loses a replica. Afterwards every pod that existed before in the others still exists.
+/// Kills a member. Waits until its lease is `Lost` in the home and the others run all replicas.
+/// Until then no other member loses a replica. Afterwards every pod that existed before in the
+/// others still exists.
 async fn others_take_over(fleet: &mut Fleet, victim: &str) -> Result<()> {
     let all = fleet.shares(&WEB).await?;
     let mut others = all.clone();
@@ -138,8 +140,8 @@ async fn others_take_over(fleet: &mut Fleet, victim: &str) -> Result<()> {
     Ok(())
 }
 
-/// Starts a killed member. Waits until its lease is held, it runs only what is placed there, and all replicas are
-/// ready. Until then no other member loses a replica.
+/// Starts a killed member. Waits until its lease is held, it runs only what is placed there, and
+/// all replicas are ready. Until then no other member loses a replica.
 async fn it_returns(fleet: &mut Fleet, member: &str) -> Result<()> {
     let others = fleet.shares(&WEB).await?;
     fleet.restart(member).await?;
@@ -211,7 +213,8 @@ async fn await_event_in_home(fleet: &Fleet, victim: &str) -> Result<()> {
     Ok(())
 }
 
-/// There is exactly one Event about the loss of `victim` in the clusters of the owner, and it has not been repeated.
+/// There is exactly one Event about the loss of `victim` in the clusters of the owner, and it has
+/// not been repeated.
 async fn the_home_alone_has_one_event(fleet: &Fleet, victim: &str) -> Result<()> {
     let by_uid = fleet.events(HOME, &WEB, FAILED_OVER).await?;
     let of_victim: Vec<_> = by_uid

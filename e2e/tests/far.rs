@@ -1,5 +1,5 @@
-//! Voters on three continents: a round trip between any two takes 300 ms. With the default settings they are a quorum, suspect nobody,
-//! and take over what one of them ran.
+//! Voters on three continents: a round trip between any two takes 300 ms. With the default settings
+//! they are a quorum, suspect nobody, and take over what one of them ran.
 
 use std::time::Duration;
 

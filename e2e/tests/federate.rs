@@ -320,7 +320,8 @@ async fn two_clusters_and_a_witness_keep_a_running_release_through_the_loss_of_e
     fleet.end().await
 }
 
-/// The chart's admission policy, and two volumes that bind only when the scheduler has chosen a node.
+/// The chart's admission policy, and two volumes that bind only when the scheduler has chosen a
+/// node.
 async fn install_hold_and_volumes(fleet: &mut Fleet) -> Result<()> {
     let chart = workspace::root().join("charts/hanse");
     let template = [
@@ -346,7 +347,8 @@ async fn install_hold_and_volumes(fleet: &mut Fleet) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the application's pod and the mover are the only pods, and run on one node. Returns that node.
+/// Waits until the application's pod and the mover are the only pods, and run on one node. Returns
+/// that node.
 async fn await_common_node(fleet: &Fleet) -> Result<String> {
     let places = "jsonpath={range .items[*]}{.status.phase} {.spec.nodeName}{'\\n'}{end}";
     let common = await_condition("the mover runs beside the application", SOON, async || {
@@ -487,7 +489,8 @@ async fn a_refused_pod_does_not_wait_for_the_backoff_of_a_long_hold() -> Result<
     };
     kubectl("label namespace shop pod-security.kubernetes.io/enforce=restricted").await?;
     kubectl("-n shop delete pods -l app=wiki").await?;
-    // Each change makes the controller try a pod, and each refusal doubles its backoff, up to 16 minutes.
+    // Each change makes the controller try a pod, and each refusal doubles its backoff, up to 16
+    // minutes.
     for attempt in 0..25 {
         let change = format!("-n shop annotate rs -l app=wiki --overwrite attempt={attempt}");
         kubectl(&change).await?;
@@ -528,7 +531,8 @@ fn ingress_class(member: &str) -> String {
     .to_string()
 }
 
-/// Helm installs the release `api`. The release `rendered` has the same chart, applied as Argo CD applies it. Both use one `ConfigMap`.
+/// Helm installs the release `api`. The release `rendered` has the same chart, applied as Argo CD
+/// applies it. Both use one `ConfigMap`.
 async fn deploy_two_releases(fleet: &mut Fleet) -> Result<()> {
     let chart = workspace::root().join("e2e/tests/federate/api");
     let chart = chart.to_string_lossy();

@@ -1,4 +1,5 @@
-//! One federation of three owners, as users see it: consent, division, updates, drift, errors, removal, lost quorum.
+//! One federation of three owners, as users see it: consent, division, updates, drift, errors,
+//! removal, lost quorum.
 
 use std::time::Duration;
 
@@ -205,7 +206,8 @@ async fn a_bad_manifest_is_reported(fleet: &Fleet) -> Result<()> {
         .await
 }
 
-/// Both other members are killed. No replica moves, no object is deleted, and the status has the reason.
+/// Both other members are killed. No replica moves, no object is deleted, and the status has the
+/// reason.
 async fn without_a_quorum_nothing_changes(fleet: &mut Fleet) -> Result<()> {
     let before: Shares = fleet.shares(&WEB).await?;
     fleet.kill_all(&["lubeck", "riga"]).await?;

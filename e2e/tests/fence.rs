@@ -1,8 +1,9 @@
-//! A `Single` copy whose member has no operator left: the fence in its pod freezes it before another copy starts, and ends it once
-//! it hears of the move.
+//! A `Single` copy whose member has no operator left: the fence in its pod freezes it before
+//! another copy starts, and ends it once it hears of the move.
 //!
-//! Nothing runs in the pods of the testbed. So the processes of one are started here, in a process namespace of their own: a shell in
-//! place of the kubelet, which starts the application again whenever it ends, and the real fence with the settings from the pod.
+//! Nothing runs in the pods of the testbed. So the processes of one are started here, in a process
+//! namespace of their own: a shell in place of the kubelet, which starts the application again
+//! whenever it ends, and the real fence with the settings from the pod.
 
 use std::{collections::BTreeMap, fs, path::Path, process::Stdio};
 
@@ -24,7 +25,8 @@ const LEDGER: Workload = Workload {
     name: "ledger",
 };
 
-/// The kubelet: the first process of the pod, which starts the other two. Each start of the application is a line.
+/// The kubelet: the first process of the pod, which starts the other two. Each start of the
+/// application is a line.
 const POD: &str = "\"$OPERATOR\" fence & while true; do echo >> \"$STARTS\"; sleep infinity; done";
 
 /// The fence's settings in a pod, by name.
@@ -65,7 +67,8 @@ async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<(
     })
     .await?;
     may_run(binaries.operator(), &settings).await?;
-    // Only a fence that has had a pass freezes. Without a first answer, it would have ended the application by now.
+    // Only a fence that has had a pass freezes. Without a first answer, it would have ended the
+    // application by now.
     hold_condition(
         "the fence has its first pass",
         3 * FIRST_ANSWER_WITHIN,

@@ -1,5 +1,6 @@
-//! Flux's kustomize-controller applies one repository in two clusters, with `wait: true`. The test plays the source-controller: it
-//! serves each commit as an archive, and decides when each cluster learns of it.
+//! Flux's kustomize-controller applies one repository in two clusters, with `wait: true`. The test
+//! plays the source-controller: it serves each commit as an archive, and decides when each cluster
+//! learns of it.
 
 use std::{collections::BTreeMap, fs::File, path::PathBuf, time::Duration};
 
@@ -23,7 +24,8 @@ const SECOND: &str = "oslo";
 /// Runs no Flux.
 const HOST: &str = "riga";
 
-/// The timeout is far above the test's waits, so a failure that the test sees was read from the workload's conditions.
+/// The timeout is far above the test's waits, so a failure that the test sees was read from the
+/// workload's conditions.
 const SYNC: &str = "
 {apiVersion: source.toolkit.fluxcd.io/v1, kind: GitRepository, metadata: {name: shop, namespace: shop}, spec: {interval: 1h, url: 'https://git.example/shop'}}
 ---
@@ -33,7 +35,8 @@ const SYNC: &str = "
 
 const IMAGE: &str = "{.spec.template.spec.containers[0].image}";
 
-/// The image and the setting of each commit. The setting `bad` fails the workload's health rule, and commit 3 reverts it.
+/// The image and the setting of each commit. The setting `bad` fails the workload's health rule,
+/// and commit 3 reverts it.
 const COMMITS: [(&str, &str); 5] = [
     ("app:1", "good"),
     ("app:2", "good"),
@@ -143,7 +146,8 @@ impl Story {
             .await
     }
 
-    /// Waits until the Flux of `member` reports success for a commit. By then, each host must have the commit's image.
+    /// Waits until the Flux of `member` reports success for a commit. By then, each host must have
+    /// the commit's image.
     async fn await_success(&self, member: &str, commit: usize) -> Result<()> {
         let has_succeeded = async || {
             let applied = self.applied(member).await?;

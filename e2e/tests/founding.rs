@@ -1,7 +1,8 @@
 //! A federation of one cluster loses its volume, and with it the key of its member and the ledger.
 //!
-//! The operator is still told to found a federation, and founds none beside what the first one runs. Once its owner says that the first
-//! one is gone, the second takes over what runs, though its numbers are lower.
+//! The operator is still told to found a federation, and founds none beside what the first one
+//! runs. Once its owner says that the first one is gone, the second takes over what runs, though
+//! its numbers are lower.
 //!
 //! Another one gets an older copy of its volume, and goes on with that once its owner says so.
 

@@ -1,4 +1,5 @@
-//! Two clusters of one owner apply one repository at different moments, as Argo CD and Flux do: server-side, forced, and again and again.
+//! Two clusters of one owner apply one repository at different moments, as Argo CD and Flux do:
+//! server-side, forced, and again and again.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ const SITE: Workload = Workload {
     name: "site",
 };
 
-/// Each cluster of the owner has it. The ledger's copy names its source, so it never equals the file.
+/// Each cluster of the owner has it. The ledger's copy names its source, so it never equals the
+/// file.
 const SHARED: &str = "{apiVersion: v1, kind: Secret, metadata: {name: shared, namespace: default, labels: {hanse.dev/shareable: 'true'}}, stringData: {key: value}}";
 
 /// This commit adds a claim.
@@ -60,7 +62,8 @@ async fn sync(fleet: &Fleet, member: &str, commit: u32) -> Result<()> {
     fleet.kubectl(member, &apply).await.map(drop)
 }
 
-/// Waits until a member has judged its object, with `reason` as that of the condition `Synced`; empty for no such condition.
+/// Waits until a member has judged its object, with `reason` as that of the condition `Synced`;
+/// empty for no such condition.
 async fn await_verdict(fleet: &Fleet, member: &str, reason: &str) -> Result<()> {
     let has_judged = async || {
         let workload = fleet.workload(member, &SITE).await?;
@@ -185,7 +188,8 @@ async fn two_clusters_apply_one_repository_and_the_second_takes_over() -> Result
     sync(&fleet, SECOND, 7).await?;
     await_running(&fleet, 7).await?;
 
-    // The first returns with an old commit, gets a new commit first, and takes over when the second is lost.
+    // The first returns with an old commit, gets a new commit first, and takes over when the second
+    // is lost.
     fleet.restart(FIRST).await?;
     await_verdict(&fleet, FIRST, "Superseded").await?;
     sync_without_effect(&fleet, FIRST, 6, "Superseded").await?;

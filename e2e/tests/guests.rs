@@ -1,4 +1,5 @@
-//! Guests that keep the names of their namespaces, and the obstacles of a release with a follower of another owner.
+//! Guests that keep the names of their namespaces, and the obstacles of a release with a follower
+//! of another owner.
 
 use anyhow::{Context as _, Result, ensure};
 use hanse_e2e::{Fleet, MemberPlan, SOON, await_condition, workspace, yaml};

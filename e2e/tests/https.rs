@@ -1,4 +1,5 @@
-//! Each host of `examples/https.yaml` orders a certificate from Pebble through its own operator. lego takes the place of cert-manager.
+//! Each host of `examples/https.yaml` orders a certificate from Pebble through its own operator.
+//! lego takes the place of cert-manager.
 
 use std::{fs, net::IpAddr, os::unix::fs::PermissionsExt as _, process::Stdio};
 
@@ -73,7 +74,8 @@ impl Authority {
             )
         });
         let operator = fleet.operator_of(member)?.admin_address();
-        // A new ACME account has no authorization to reuse. Even with `PEBBLE_AUTHZREUSE=0`, Pebble skips one challenge in a hundred.
+        // A new ACME account has no authorization to reuse. Even with `PEBBLE_AUTHZREUSE=0`, Pebble
+        // skips one challenge in a hundred.
         let storage = tempfile::tempdir_in(directory)?;
         let output = Command::new("lego")
             .arg(format!("--server=https://127.0.0.1:{}/dir", self.port))

@@ -1,5 +1,5 @@
-//! Holds the interface of each release (`e2e/releases/*/interface.txt`) against today's: CRD fields, chart values, flags, variables, CLI
-//! verbs, labels, annotations, metrics and HTTP routes.
+//! Holds the interface of each release (`e2e/releases/*/interface.txt`) against today's: CRD
+//! fields, chart values, flags, variables, CLI verbs, labels, annotations, metrics and HTTP routes.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 

@@ -9,7 +9,8 @@ use kube::{Api, ResourceExt};
 
 const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
 
-/// Long enough for many repetitions if a status caused a proposal and the proposal changed the status.
+/// Long enough for many repetitions if a status caused a proposal and the proposal changed the
+/// status.
 const A_MOMENT: Duration = Duration::from_secs(3);
 
 /// The cluster of the workloads' owner, who founds the federation.

@@ -1,5 +1,5 @@
-//! The modes of placement, and edits of one workload in two clusters of its owner: one fleet of three members, of which
-//! two belong to the same owner.
+//! The modes of placement, and edits of one workload in two clusters of its owner: one fleet of
+//! three members, of which two belong to the same owner.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use hanse_crds::{FederatedWorkloadSpec, Scheduling};
@@ -106,8 +106,8 @@ async fn single_moves_and_never_runs_twice(fleet: &Fleet) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the `Single` workload is ready in `host` and in no other member. Returns the epoch of that placement.
-/// Fails if any check until then finds more than one copy.
+/// Waits until the `Single` workload is ready in `host` and in no other member. Returns the epoch
+/// of that placement. Fails if any check until then finds more than one copy.
 async fn await_host(fleet: &Fleet, host: &str) -> Result<i64> {
     let epoch = await_condition(format!("{host} runs the only copy"), SOON, async || {
         let running = copies(fleet).await?;
@@ -129,8 +129,9 @@ async fn await_host(fleet: &Fleet, host: &str) -> Result<i64> {
 
 /// The members that run a copy of the `Single` workload.
 ///
-/// The requests are not simultaneous. The copy moves only from `lubeck` to `bergen`, so `lubeck` is read last. If there
-/// is a copy in `bergen` and afterwards still one in `lubeck`, two ran at the same time.
+/// The requests are not simultaneous. The copy moves only from `lubeck` to `bergen`, so `lubeck` is
+/// read last. If there is a copy in `bergen` and afterwards still one in `lubeck`, two ran at the
+/// same time.
 async fn copies(fleet: &Fleet) -> Result<Vec<&'static str>> {
     let mut running = Vec::new();
     for member in ["riga", "bergen", "lubeck"] {
@@ -207,7 +208,8 @@ async fn the_later_of_two_edits_is_undone_with_an_event(fleet: &Fleet) -> Result
     Ok(())
 }
 
-/// Waits until both clusters of the owner have the same workload, with this many replicas, at the same generation.
+/// Waits until both clusters of the owner have the same workload, with this many replicas, at the
+/// same generation.
 async fn await_same_in_both(fleet: &Fleet, replicas: i32) -> Result<(FederatedWorkloadSpec, i64)> {
     let description = format!("both clusters have the workload with {replicas} replicas");
     let same = await_condition(description, SOON, async || {
@@ -221,7 +223,8 @@ async fn await_same_in_both(fleet: &Fleet, replicas: i32) -> Result<(FederatedWo
     Ok(same.await?)
 }
 
-/// The `Duplicated` workload in one cluster, and its generation in the ledger from the status there.
+/// The `Duplicated` workload in one cluster, and its generation in the ledger from the status
+/// there.
 async fn seen_in(fleet: &Fleet, member: &str) -> Result<(FederatedWorkloadSpec, i64)> {
     let object = fleet.workload(member, &RESOLVER).await?;
     let generation = object.status.and_then(|status| status.ledger_generation);

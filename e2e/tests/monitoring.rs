@@ -34,7 +34,8 @@ const WEB: Workload = Workload {
     name: "web",
 };
 
-/// The panels that need real pods, each with the file that registers its metric. `monitoring/cases.yaml` has their values.
+/// The panels that need real pods, each with the file that registers its metric.
+/// `monitoring/cases.yaml` has their values.
 const WITHOUT_SERIES: [(&str, &str); 3] = [
     ("Data lag", "operator/src/ops/metrics/copies.rs"),
     ("New gateway connections", "operator/src/gateway/metrics.rs"),
@@ -227,7 +228,8 @@ struct Monitor {
 }
 
 impl Monitor {
-    /// The legend and the value of each series of a query. An error if a series lacks a label of the legend.
+    /// The legend and the value of each series of a query. An error if a series lacks a label of
+    /// the legend.
     async fn lines(&self, query: &Query, clusters: &str) -> Result<Vec<(String, f64)>> {
         let mut lines = Vec::new();
         for (labels, value) in self.prometheus.query(&query.sent(clusters)).await? {
@@ -242,7 +244,8 @@ impl Monitor {
         Ok(lines)
     }
 
-    /// Waits until each panel has exactly one series with the legend, and that series has the value.
+    /// Waits until each panel has exactly one series with the legend, and that series has the
+    /// value.
     async fn await_values(&self, clusters: &str, expected: &[(&str, &str, u32)]) -> Result<()> {
         await_condition(
             format!("panels of {clusters} show {expected:?}"),
@@ -264,7 +267,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// Waits until all rules are healthy, these alerts are pending, and the other alerts are inactive.
+    /// Waits until all rules are healthy, these alerts are pending, and the other alerts are
+    /// inactive.
     async fn await_pending(&self, expected: &[&str]) -> Result<()> {
         await_condition(format!("only {expected:?} are pending"), SOON, async || {
             let alerts = self.prometheus.alerts().await?;

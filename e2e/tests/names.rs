@@ -1,4 +1,5 @@
-//! The answers of one name server: its addresses behind NAT and on a shared Gateway, and its conformance as `dig` sees it.
+//! The answers of one name server: its addresses behind NAT and on a shared Gateway, and its
+//! conformance as `dig` sees it.
 
 use std::net::IpAddr;
 
@@ -15,7 +16,8 @@ use tokio::{
 const HOME: &str = "lubeck";
 const ZONE: &str = "apps.example.com";
 
-/// The tests of RFC 8906, section 8: the options of `dig`, the texts that its output must have, and the texts that it must not have.
+/// The tests of RFC 8906, section 8: the options of `dig`, the texts that its output must have, and
+/// the texts that it must not have.
 const CONFORMANCE: [(&str, &[&str], &[&str]); 18] = [
     (
         "+noedns soa",
@@ -126,7 +128,8 @@ async fn conforms(server: NameServer) -> Result<()> {
     Ok(())
 }
 
-/// 300 idle connections keep no client out, and that client gets an answer to each of 200 queries that it writes at once.
+/// 300 idle connections keep no client out, and that client gets an answer to each of 200 queries
+/// that it writes at once.
 async fn answers_all_queries_of_a_connection(server: NameServer) -> Result<()> {
     let mut idle = Vec::new();
     for _ in 0..300 {

@@ -32,7 +32,8 @@ pub(crate) async fn start_the_file_server(fleet: &Fleet) -> Result<String> {
     await_shared_node(fleet, "").await
 }
 
-/// Waits until the application and its mover are on one node other than `former`, and returns that node.
+/// Waits until the application and its mover are on one node other than `former`, and returns that
+/// node.
 pub(crate) async fn await_shared_node(fleet: &Fleet, former: &str) -> Result<String> {
     await_condition("both pods share a node", SOON, async || {
         let path = "{.items[*].spec.nodeName}";

@@ -1,4 +1,5 @@
-//! Two operators of one member: while one of them runs, nothing moves and nothing stops, whichever goes and however.
+//! Two operators of one member: while one of them runs, nothing moves and nothing stops, whichever
+//! goes and however.
 
 use anyhow::{Context, Result, ensure};
 use futures::{TryStreamExt, future};
@@ -78,7 +79,8 @@ async fn a_member_with_two_operators_misses_neither() -> Result<()> {
     fleet.end().await
 }
 
-/// Missing RBAC rights stand in for a slow API server: the operator's second turn ends before it has listed the workloads.
+/// Missing RBAC rights stand in for a slow API server: the operator's second turn ends before it
+/// has listed the workloads.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run rare` runs it"]
 async fn an_operator_that_lost_the_lease_during_its_start_acts_again() -> Result<()> {
@@ -110,7 +112,8 @@ async fn allow_on_workloads(fleet: &Fleet, verb: &str) -> Result<()> {
     fleet.kubectl("lubeck", &arguments).await.map(drop)
 }
 
-/// Gives the Lease to an operator that never renews it, and waits until lubeck's operator is active again.
+/// Gives the Lease to an operator that never renews it, and waits until lubeck's operator is active
+/// again.
 async fn interrupt_turn(fleet: &Fleet) -> Result<()> {
     let patch = r#"--patch={"spec": {"holderIdentity": "absent"}}"#;
     let namespace = names::DEFAULT_NAMESPACE;

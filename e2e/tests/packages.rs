@@ -4,7 +4,8 @@ use anyhow::{Context, Result, ensure};
 use hanse_e2e::{Binaries, Testbed, package::VERSION, workspace::WorkDir};
 use tokio::process::Command;
 
-/// Prints the image of the chart, the plugin's version, the image's user, and its programs other than libraries.
+/// Prints the image of the chart, the plugin's version, the image's user, and its programs other
+/// than libraries.
 const INSPECT: &str = r#"
 "$PACKAGES" --binaries "$BINARIES" --output out --repository registry.example/team/hanse >&2
 (cd out && sha256sum --check --quiet SHA256SUMS)

@@ -1,5 +1,5 @@
-//! Where a workload may run, by what members are: labels, taints, whose law holds there; and what it survives. One fleet of three
-//! members of one owner, each with its own law and provider.
+//! Where a workload may run, by what members are: labels, taints, whose law holds there; and what
+//! it survives. One fleet of three members of one owner, each with its own law and provider.
 
 use std::time::Duration;
 
@@ -58,7 +58,8 @@ async fn a_workload_runs_where_labels_taints_and_law_allow_and_nowhere_else() ->
     fleet.end().await
 }
 
-/// Three clusters of one owner: the loss of any provider is survived, that of the owner takes two of three voters and every host.
+/// Three clusters of one owner: the loss of any provider is survived, that of the owner takes two
+/// of three voters and every host.
 async fn what_it_survives_includes_the_quorum(fleet: &Fleet) -> Result<()> {
     fleet
         .await_field("bergen", &WEB, "{.status.survives}", "Provider")
@@ -447,7 +448,8 @@ async fn a_taint_drives_out_what_does_not_tolerate_it(fleet: &Fleet) -> Result<(
         .await
 }
 
-/// `DE-SH` is in `DE` and so in the EU; Norway is not in it, and takes nothing over when the EU is lost.
+/// `DE-SH` is in `DE` and so in the EU; Norway is not in it, and takes nothing over when the EU is
+/// lost.
 async fn a_domicile_holds_when_all_inside_are_lost(fleet: &mut Fleet) -> Result<()> {
     let inside =
         json!({"spec": {"placement": {"mode": "Divided", "replicas": 2, "domicile": ["EU"]}}});

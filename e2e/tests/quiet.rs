@@ -1,4 +1,5 @@
-//! One fleet for the stories that break nothing: three members of one owner. The stories run at once, each step in a namespace of its own.
+//! One fleet for the stories that break nothing: three members of one owner. The stories run at
+//! once, each step in a namespace of its own.
 
 use anyhow::Result;
 use hanse_e2e::{Fleet, MemberPlan};

@@ -1,6 +1,8 @@
-//! The packaged chart and image on real kubelets: three clusters of three owners, installed with the README's commands.
+//! The packaged chart and image on real kubelets: three clusters of three owners, installed with
+//! the README's commands.
 //!
-//! The story asserts order, never seconds. It prints the seconds that `docs/reference/benchmarks.md` quotes.
+//! The story asserts order, never seconds. It prints the seconds that
+//! `docs/reference/benchmarks.md` quotes.
 
 mod gateways;
 mod logs;
@@ -25,7 +27,8 @@ use self::ticks::Ticks;
 
 const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
 
-/// Where the workloads are applied. In the other two they are guests, under the pod security level `Restricted`.
+/// Where the workloads are applied. In the other two they are guests, under the pod security level
+/// `Restricted`.
 const HOME: &str = "bergen";
 
 /// The workloads of `singles.yaml`.
@@ -38,7 +41,8 @@ async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<
     for store in [data::FILES.name, data::ORDERS.name] {
         assert_eq!(outcomes[store]["drain"].lost_writes, 0, "{store}");
         for event in ["drain", "power_loss"] {
-            // An outage is the time between the last write of the old primary and the first write of the new primary.
+            // An outage is the time between the last write of the old primary and the first write
+            // of the new primary.
             let outcome = &outcomes[store][event];
             assert!(outcome.outage_s > 0.0, "{store}, {event}: {outcome:?}");
         }

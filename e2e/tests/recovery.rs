@@ -1,9 +1,11 @@
-//! Most voters are gone for good. Those who are left go on with the ledger of one of them, each by decision of its owner.
+//! Most voters are gone for good. Those who are left go on with the ledger of one of them, each by
+//! decision of its owner.
 //!
 //! Another workload waits for lost members, and nothing of it moves.
 //!
-//! Three of four members vote. Two voters are killed. The third goes on alone, and the member that never votes follows it. Later one
-//! of the two comes back after all, with all that it had. Then every replica is lost, and a backup is not.
+//! Three of four members vote. Two voters are killed. The third goes on alone, and the member that
+//! never votes follows it. Later one of the two comes back after all, with all that it had. Then
+//! every replica is lost, and a backup is not.
 
 use std::fs;
 
@@ -76,7 +78,8 @@ async fn those_who_are_left_go_on_when_most_voters_are_gone_for_good() -> Result
     fleet
         .await_shares("what the others ran", &WEB, &two_each)
         .await?;
-    // A member is silent until it follows, and what is added to a workload meanwhile goes to others.
+    // A member is silent until it follows, and what is added to a workload meanwhile goes to
+    // others.
     await_condition("everybody is heard", SOON, async || {
         let metrics = fleet.operator_of(HEIR)?.metrics().await?;
         ensure!(
@@ -131,7 +134,8 @@ async fn those_who_are_left_go_on_when_most_voters_are_gone_for_good() -> Result
     fleet.end().await
 }
 
-/// Every replica of the ledger is lost, and a backup is not. What was asked for after it is asked for again.
+/// Every replica of the ledger is lost, and a backup is not. What was asked for after it is asked
+/// for again.
 async fn from_a_backup(fleet: &mut Fleet) -> Result<()> {
     fleet.create_pod(HEIR).await?;
     let directory = WorkDir::create("backup")?;
@@ -176,7 +180,8 @@ async fn from_a_backup(fleet: &mut Fleet) -> Result<()> {
     }
     let more = json!({"spec": {"placement": {"replicas": 15}}});
     fleet.patch_workload(RETURNS, &WEB, &more).await?;
-    // Not evenly: others may have run a part of RETURNS in addition when this was decided, and what runs does not move.
+    // Not evenly: others may have run a part of RETURNS in addition when this was decided, and what
+    // runs does not move.
     await_condition("decisions go on from the backup", SOON, async || {
         let shares = fleet.shares(&WEB).await?;
         let all: i32 = shares.values().sum();
@@ -192,7 +197,8 @@ async fn from_a_backup(fleet: &mut Fleet) -> Result<()> {
     Ok(())
 }
 
-/// Every member finds that it is told what most voters signed, and a backup shows whether it was changed.
+/// Every member finds that it is told what most voters signed, and a backup shows whether it was
+/// changed.
 async fn most_voters_signed(fleet: &Fleet, backup: &[&str]) -> Result<()> {
     for member in [HEIR, FOLLOWER, RETURNS] {
         let verified = format!("{member} finds that its leader does not lie");

@@ -212,7 +212,8 @@ async fn await_event(fleet: &Fleet, reason: &str, words: &str) -> Result<()> {
 async fn a_share_leaves_a_member_whose_quota_is_used_up(fleet: &Fleet) -> Result<()> {
     // The namespace comes to the other members with the workload; here it exists before.
     fleet.create_namespaces("riga", &["quotas"]).await?;
-    // One with scopes, which no member counts as room: what others leave is known before anything is placed.
+    // One with scopes, which no member counts as room: what others leave is known before anything
+    // is placed.
     let quota = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: none, namespace: quotas}, spec: {hard: {pods: 0}, \
                  scopes: [NotTerminating]}}";
     fleet.apply_yaml("riga", quota).await?;
@@ -221,9 +222,11 @@ async fn a_share_leaves_a_member_whose_quota_is_used_up(fleet: &Fleet) -> Result
     await_refusal_and_move(fleet, &web, "quotas", refusal).await
 }
 
-/// Applies the workload `web`, and waits until its status names the refusal and then until it has left riga and is ready.
+/// Applies the workload `web`, and waits until its status names the refusal and then until it has
+/// left riga and is ready.
 ///
-/// The condition `Ready` names a refusal only until the share moves, so the share may move only after the test has read the condition.
+/// The condition `Ready` names a refusal only until the share moves, so the share may move only
+/// after the test has read the condition.
 async fn await_refusal_and_move(
     fleet: &Fleet,
     web: &str,

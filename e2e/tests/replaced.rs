@@ -1,7 +1,8 @@
 //! An owner's only cluster is gone for good, and a copy of its member's key is not.
 //!
-//! In another cluster the copy starts nothing, because the first one may still run what the member was told. Once its owner says that it
-//! does not, the other cluster is the member, and the owner has its workloads again.
+//! In another cluster the copy starts nothing, because the first one may still run what the member
+//! was told. Once its owner says that it does not, the other cluster is the member, and the owner
+//! has its workloads again.
 
 use anyhow::{Context as _, Result, ensure};
 use hanse_crds::Lease;

@@ -1,4 +1,5 @@
-//! An owner whose only cluster is down manages its workloads from a rescue file and an empty cluster.
+//! An owner whose only cluster is down manages its workloads from a rescue file and an empty
+//! cluster.
 
 use anyhow::{Result, ensure};
 use hanse_crds::{Lease, Quorum};

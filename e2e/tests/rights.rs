@@ -1,4 +1,5 @@
-//! The chart's default rights: the applications that they run, the report of a missing right, and the objects that they do not expose.
+//! The chart's default rights: the applications that they run, the report of a missing right, and
+//! the objects that they do not expose.
 
 mod isolation;
 mod viewer;
@@ -168,7 +169,8 @@ async fn missing_rights_are_named_and_heal_when_they_are_granted(fleet: &Fleet) 
             .apply_yaml(HOME, &workload("web", namespace, "{}", &[ROLE, &web, POD]))
             .await?;
     }
-    // The planner rules the member out for the new workload. The host refuses the edit, with the kinds of all waves.
+    // The planner rules the member out for the new workload. The host refuses the edit, with the
+    // kinds of all waves.
     let excluded = "{.status.excluded[0].reason}: {.status.excluded[0].message}";
     fleet
         .await_value(

@@ -1,5 +1,6 @@
-//! `spec.rollout` on real API servers, after the public reports of outages and of faults in other tools. A health rule that reads a
-//! `ConfigMap` stands in for a crash, because these pods run no containers.
+//! `spec.rollout` on real API servers, after the public reports of outages and of faults in other
+//! tools. A health rule that reads a `ConfigMap` stands in for a crash, because these pods run no
+//! containers.
 
 use std::{collections::BTreeMap, fs, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Seven clusters vote. All three of one provider are killed at once, the leader's among them: the other four go on deciding, and run
-//! everything.
+//! Seven clusters vote. All three of one provider are killed at once, the leader's among them: the
+//! other four go on deciding, and run everything.
 
 use std::collections::BTreeMap;
 

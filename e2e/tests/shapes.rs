@@ -1,7 +1,9 @@
-//! Ten shapes that charts usually have go through their whole life: applied, edited, failed over, rolled back, deleted. Each is made a
-//! workload by `kubectl hanse wrap` as it is, and at each step every host has what `kubectl apply --server-side` makes of it there.
+//! Ten shapes that charts usually have go through their whole life: applied, edited, failed over,
+//! rolled back, deleted. Each is made a workload by `kubectl hanse wrap` as it is, and at each step
+//! every host has what `kubectl apply --server-side` makes of it there.
 //!
-//! The cluster that is lost is the home of all of them, and the member that decides. Meanwhile the owner works in another cluster.
+//! The cluster that is lost is the home of all of them, and the member that decides. Meanwhile the
+//! owner works in another cluster.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -195,7 +197,8 @@ impl Charts {
                 is_right(shape, &found, version)
             })
             .await?;
-            // What a job has left may be gone soon, so its UID is noted as soon as the workload is ready.
+            // What a job has left may be gone soon, so its UID is noted as soon as the workload is
+            // ready.
             let found = self.found(fleet, shape).await?;
             let jobs = found
                 .values()
@@ -395,7 +398,8 @@ fn ready(object: &Value) -> u64 {
     ready.filter(|_| current).unwrap_or(0)
 }
 
-/// An object without what its cluster, its controllers and Hanse write, and without what is divided.
+/// An object without what its cluster, its controllers and Hanse write, and without what is
+/// divided.
 fn as_written(object: &Value) -> Value {
     const METADATA: [&str; 6] = [
         "uid",

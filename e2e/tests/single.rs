@@ -1,4 +1,5 @@
-//! A `Single` workload whose host is cut off: it stops there, whatever else is wrong, before it starts anywhere else.
+//! A `Single` workload whose host is cut off: it stops there, whatever else is wrong, before it
+//! starts anywhere else.
 
 use anyhow::{Result, ensure};
 use hanse_crds::Lease;
@@ -38,8 +39,9 @@ spec:
         - {kind: ConfigMap}
 ";
 
-/// One object for each way to stop: by its count, by deletion, by suspension. Their pods end quickly, so that the workload need
-/// not be waited for long. The pod of the Job finds no node, so that the Job does not end.
+/// One object for each way to stop: by its count, by deletion, by suspension. Their pods end
+/// quickly, so that the workload need not be waited for long. The pod of the Job finds no node, so
+/// that the Job does not end.
 fn manifests() -> [String; 4] {
     let pod = "terminationGracePeriodSeconds: 1, containers: [{name: app, image: app}]";
     let of = |kind: &str, name: &str| {
@@ -113,7 +115,8 @@ async fn an_operator_restarted_in_a_partition_stops_what_it_left_running(
     await_runs(fleet, "riga").await
 }
 
-/// The withdrawal makes riga refuse the placement. Only the end of its lease says that it has to stop.
+/// The withdrawal makes riga refuse the placement. Only the end of its lease says that it has to
+/// stop.
 async fn a_host_that_withdraws_its_consent_while_it_is_cut_off_stops_all_the_same(
     fleet: &Fleet,
 ) -> Result<()> {

@@ -1,4 +1,5 @@
-//! Three owners agree on rules, prove where a workload is, limit a team, and account for a guest. Independent programs read the files.
+//! Three owners agree on rules, prove where a workload is, limit a team, and account for a guest.
+//! Independent programs read the files.
 
 mod usage;
 

@@ -1,4 +1,5 @@
-//! `failover.standby`: another member has the objects of a workload before the one that runs it is lost.
+//! `failover.standby`: another member has the objects of a workload before the one that runs it is
+//! lost.
 
 use anyhow::{Result, ensure};
 use hanse_crds::PlacementState;
@@ -48,7 +49,8 @@ async fn a_member_that_has_the_objects_ready_takes_over_with_them() -> Result<()
     fleet.end().await
 }
 
-/// The id of the Deployment in a member, and what the objects there say: the replicas, whether the `CronJob` is suspended, a rate.
+/// The id of the Deployment in a member, and what the objects there say: the replicas, whether the
+/// `CronJob` is suspended, a rate.
 async fn objects(fleet: &Fleet, member: &str) -> Result<(String, String)> {
     let value = |object, path| fleet.value(member, object, "billing", path);
     let id = value("deployment/ledger", "{.metadata.uid}").await?;

@@ -1,8 +1,8 @@
-//! All stories in one program, so that several run at once: most of the time each of them waits. As many fleets as the machine bears
-//! take their turns (`hanse_e2e::Fleet::start`).
+//! All stories in one program, so that several run at once: most of the time each of them waits. As
+//! many fleets as the machine bears take their turns (`hanse_e2e::Fleet::start`).
 //!
-//! `cargo test` runs the main stories. Each other story is ignored, with the stage of `.ci/run` that runs it. The stage
-//! selects its stories by these words.
+//! `cargo test` runs the main stories. Each other story is ignored, with the stage of `.ci/run`
+//! that runs it. The stage selects its stories by these words.
 
 mod added_containers;
 mod applications;

@@ -1,4 +1,5 @@
-//! A silent member: others run its replicas in addition before its lease ends, also the leader's, and nothing is taken from it.
+//! A silent member: others run its replicas in addition before its lease ends, also the leader's,
+//! and nothing is taken from it.
 //!
 //! The lease is so long that it never ends here. Whatever moves is moved by suspicion.
 

@@ -1,4 +1,5 @@
-//! A host name on three control planes of three owners. The load balancers are addresses on loopback.
+//! A host name on three control planes of three owners. The load balancers are addresses on
+//! loopback.
 
 use std::{net::IpAddr, time::Duration};
 

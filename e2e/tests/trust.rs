@@ -44,7 +44,8 @@ spec:
         template: {metadata: {labels: {app: vault}}, spec: {containers: [{name: app, image: app}]}}
 ";
 
-/// A companion that would allow both other owners. It is applied before its main workload, as in the output of `wrap`.
+/// A companion that would allow both other owners. It is applied before its main workload, as in
+/// the output of `wrap`.
 const BUNDLE: &str = "
 apiVersion: hanse.dev/v1alpha1
 kind: FederatedWorkload

@@ -1,4 +1,5 @@
-//! Replicas that a member does not keep ready while its API server is well: its nodes die, or a pod finds no node.
+//! Replicas that a member does not keep ready while its API server is well: its nodes die, or a pod
+//! finds no node.
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{Component, Fleet, SOON, Workload, await_condition, yaml};

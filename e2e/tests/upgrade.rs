@@ -1,6 +1,7 @@
 //! Upgrades from the released commits, with their own programs, charts and examples.
 //!
-//! With `RECORD_FIXTURES` set, a story writes the fixtures of its release (`e2e/releases`) instead of upgrading.
+//! With `RECORD_FIXTURES` set, a story writes the fixtures of its release (`e2e/releases`) instead
+//! of upgrading.
 
 use std::{collections::BTreeSet, env, fs, time::Duration};
 
@@ -124,7 +125,8 @@ async fn run_a_source(fleet: &mut Fleet) -> Result<()> {
     fleet.await_ready(HOME, "wiki", "shop").await
 }
 
-/// Installs the release's hold and webhook in the home. The operator is no pod here, so the webhook's Service names this machine.
+/// Installs the release's hold and webhook in the home. The operator is no pod here, so the
+/// webhook's Service names this machine.
 async fn serve_the_webhook(fleet: &mut Fleet, commit: &str) -> Result<()> {
     let chart = Release::of_commit(commit).await?.chart();
     let template = [
@@ -149,7 +151,8 @@ async fn serve_the_webhook(fleet: &mut Fleet, commit: &str) -> Result<()> {
     fleet.await_admission(HOME, HOME).await
 }
 
-/// Runs the Helm release `queue`, which has two sets of volumes, and waits until both of its pods have fences.
+/// Runs the Helm release `queue`, which has two sets of volumes, and waits until both of its pods
+/// have fences.
 async fn run_a_fenced_source(fleet: &mut Fleet) -> Result<()> {
     add_volumes(fleet, &["set-0", "set-1", "store-0", "store-1"]).await?;
     kubectl(fleet, HOME, "label namespace shop hanse.dev/source=allowed").await?;
@@ -194,7 +197,8 @@ async fn run_with_a_pin(fleet: &Fleet) -> Result<()> {
     fleet.hanse(HOME, &["pin", "shop/till"]).await.map(drop)
 }
 
-/// No operator of `CloudNativePG` runs, so the story writes the status of the `Cluster`. The workload `files` gets `data.keep`.
+/// No operator of `CloudNativePG` runs, so the story writes the status of the `Cluster`. The
+/// workload `files` gets `data.keep`.
 async fn run_a_database_with_a_quorum(fleet: &Fleet, commit: &str) -> Result<()> {
     let definition = yaml::foreign_definition("postgresql.cnpg.io", "Cluster");
     fleet.apply_yaml(HOME, &definition).await?;
@@ -226,7 +230,8 @@ async fn run_a_database_with_a_quorum(fleet: &Fleet, commit: &str) -> Result<()>
     fleet.await_ready(HOME, "orders", "shop").await
 }
 
-/// A host reports its totals when a guest arrives, so a new guest comes until the totals are above zero.
+/// A host reports its totals when a guest arrives, so a new guest comes until the totals are above
+/// zero.
 async fn meter_the_guests(fleet: &Fleet) -> Result<()> {
     fleet
         .patch_member(HOST, &json!({"spec": {"prices": {"cpu": 36_000_000}}}))
@@ -252,7 +257,8 @@ async fn meter_the_guests(fleet: &Fleet) -> Result<()> {
     Ok(reported.await?)
 }
 
-/// Upgrades the members one at a time. No pod of an application restarts, and the `workloads` are ready at the newest level.
+/// Upgrades the members one at a time. No pod of an application restarts, and the `workloads` are
+/// ready at the newest level.
 async fn upgrade_with_data(mut fleet: Fleet, workloads: &[&str]) -> Result<()> {
     let no_surge = json!({"spec": {"failover": {"surge": "Never"}}});
     fleet.patch_workload(HOME, &WEB, &no_surge).await?;
@@ -309,7 +315,8 @@ async fn add_volumes(fleet: &Fleet, names: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has no follower.
+/// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has
+/// no follower.
 async fn run_with_data(fleet: &Fleet, commit: &str) -> Result<()> {
     add_volumes(fleet, &["first", "second"]).await?;
     let release = Release::of_commit(commit).await?;
@@ -680,7 +687,8 @@ async fn record(mut fleet: Fleet, commit: &str) -> Result<()> {
         serde_json::to_string_pretty(&inventories)? + "\n",
     )?;
 
-    // So that no table of the ledger is empty: an edit, a cordon, a lost member with pending removals, open invitations.
+    // So that no table of the ledger is empty: an edit, a cordon, a lost member with pending
+    // removals, open invitations.
     an_edit_reaches_every_host(&fleet, "recorded").await?;
     fleet
         .patch_member(HOME, &json!({"spec": {"scheduling": "Cordoned"}}))

@@ -1,7 +1,8 @@
-//! How a cluster becomes a member: it founds a federation, joins a federation with an invitation, or is a member already.
+//! How a cluster becomes a member: it founds a federation, joins a federation with an invitation,
+//! or is a member already.
 //!
-//! The result is stored in the data directory ([`Membership`]). From then on the flags for founding and joining are
-//! ignored.
+//! The result is stored in the data directory ([`Membership`]). From then on the flags for founding
+//! and joining are ignored.
 
 mod copied;
 mod recovery;
@@ -48,14 +49,16 @@ pub(crate) use rotation::KeyStore;
 pub use shared::SharedIdentity;
 use shared::WRITES_EVERY;
 
-/// How long one voter may take to answer a newcomer: a write to the ledger, possibly through a relay.
+/// How long one voter may take to answer a newcomer: a write to the ledger, possibly through a
+/// relay.
 const JOIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// The pause before the voters of an invitation are called again.
 const JOIN_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The membership of this cluster. Calls the voters of an invitation until one answers, and publishes in `readiness`
-/// what it waits for. A rejection is an error, because only a person can resolve it.
+/// The membership of this cluster. Calls the voters of an invitation until one answers, and
+/// publishes in `readiness` what it waits for. A rejection is an error, because only a person can
+/// resolve it.
 pub async fn enter(
     settings: &Settings,
     environment: &Environment,
@@ -124,8 +127,9 @@ fn check_same(settings: &Settings, membership: &Membership) -> anyhow::Result<()
     )
 }
 
-/// Waits until it is certain that this cluster was no member before. An error if it was: its volume is lost, and a second federation
-/// beside what the first one runs here is not what `--found` was once given for.
+/// Waits until it is certain that this cluster was no member before. An error if it was: its volume
+/// is lost, and a second federation beside what the first one runs here is not what `--found` was
+/// once given for.
 async fn await_no_member(
     client: &Client,
     readiness: &watch::Sender<Readiness>,
@@ -224,8 +228,8 @@ async fn join(
     })
 }
 
-/// Calls the invitation's voters in turn, then the voters that their refusals named: those of an old invitation may no longer
-/// vote. `None` if none of them could decide.
+/// Calls the invitation's voters in turn, then the voters that their refusals named: those of an
+/// old invitation may no longer vote. `None` if none of them could decide.
 async fn ask_all(
     peers: &Peers,
     invitation: &Invitation,
@@ -293,7 +297,8 @@ fn accepted(
     Ok((voters, serde_json::from_slice(&response.succession).ok()))
 }
 
-/// Passes `membership` on to the other operators of this member, for which the voter of this one is a voter like others.
+/// Passes `membership` on to the other operators of this member, for which the voter of this one is
+/// a voter like others.
 async fn share(shared: &SharedIdentity, slice: &Slice, membership: Membership) {
     // Until the first entry is committed, another volume may have to found the federation.
     if membership.founding {
@@ -311,9 +316,9 @@ async fn share(shared: &SharedIdentity, slice: &Slice, membership: Membership) {
     }
 }
 
-/// Keeps the voters and the timings in the data directory up to date, so that a restarted operator finds voters whose
-/// addresses have changed. Logs once when this operator's flags differ from the federation's timings. Ends only with
-/// the uplink.
+/// Keeps the voters and the timings in the data directory up to date, so that a restarted operator
+/// finds voters whose addresses have changed. Logs once when this operator's flags differ from the
+/// federation's timings. Ends only with the uplink.
 pub async fn remember(
     settings: &Settings,
     membership: &KeptMembership,
@@ -345,7 +350,8 @@ pub async fn remember(
             .collect();
         let written = membership.change(|known| {
             known.timings = slice.federation.timings;
-            // Also by an operator that does not act on the cluster: what it passes on must not lack them.
+            // Also by an operator that does not act on the cluster: what it passes on must not lack
+            // them.
             known.meet(&slice);
             if !voters.is_empty() {
                 known.voters = voters;

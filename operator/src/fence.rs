@@ -1,6 +1,9 @@
-//! The fence of a pod: `hanse-operator fence`, a container beside the application's ([`hanse_core::fence`]).
+//! The fence of a pod: `hanse-operator fence`, a container beside the application's
+//! ([`hanse_core::fence`]).
 //!
-//! The fence asks the operators of its member for a pass, which lets the pod run for a stated time. When the last pass has expired, the fence freezes the other processes of the pod. The operator's own pods answer on `/fence` of their admin endpoint.
+//! The fence asks the operators of its member for a pass, which lets the pod run for a stated time.
+//! When the last pass has expired, the fence freezes the other processes of the pod. The operator's
+//! own pods answer on `/fence` of their admin endpoint.
 
 mod pause;
 
@@ -36,23 +39,27 @@ use crate::{
 /// The longest pause between two questions, and the one between two lookups of who is asked.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// How often the processes are looked at while they may not run: for so long runs what the kubelet starts again.
+/// How often the processes are looked at while they may not run: for so long runs what the kubelet
+/// starts again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How soon a question without an answer is followed by the next. A Service picks an operator for each connection, and during a
-/// restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`], at most five questions to each address are open.
+/// How soon a question without an answer is followed by the next. A Service picks an operator for
+/// each connection, and during a restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`],
+/// at most five questions to each address are open.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// The parent of all kernel threads. A container that sees this process sees the processes of the whole machine.
+/// The parent of all kernel threads. A container that sees this process sees the processes of the
+/// whole machine.
 const KERNEL: &str = "kthreadd";
 
 /// The user of the operator's image.
 const IMAGE_USER: u32 = 65532;
 
-/// Runs until the pod ends. An error if it cannot protect the pod or, with `once`, if the pod may not run.
+/// Runs until the pod ends. An error if it cannot protect the pod or, with `once`, if the pod may
+/// not run.
 pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
     ensure!(
         env::var_os(ASSIGNED_USER_VARIABLE).is_none() || geteuid().as_raw() != IMAGE_USER,
@@ -189,7 +196,8 @@ impl Addresses {
         self.found.lock().values().flatten().copied().collect()
     }
 
-    /// Looks up these names. A name that is not found keeps its addresses, because DNS may fail while the lease holds.
+    /// Looks up these names. A name that is not found keeps its addresses, because DNS may fail
+    /// while the lease holds.
     async fn look_up(&self, names: &[String]) {
         let lookups = names.iter().map(|name| self.look_up_one(name));
         let found: anyhow::Result<()> = join_all(lookups).await.into_iter().collect();
@@ -290,8 +298,9 @@ async fn guard(fence: &Mutex<Fence>, started: Instant) {
         for process in others().unwrap_or_default() {
             signals.send(process, signal, kill_process);
         }
-        // The kubelet restarts a killed container without asking the fence. In a new sandbox it waits for the fence's startup probe, so a
-        // fence that never had a pass leaves its sandbox alone.
+        // The kubelet restarts a killed container without asking the fence. In a new sandbox it
+        // waits for the fence's startup probe, so a fence that never had a pass leaves its sandbox
+        // alone.
         if had_pass {
             signals.send(Pid::INIT, Signal::TERM, kill_process);
         }
@@ -307,8 +316,9 @@ struct Signals {
 }
 
 impl Signals {
-    /// Sends a signal with `kill`. SIGTERM is delivered once, because a second one means something else to many programs. A failed
-    /// attempt does not count: a starting container belongs to root until the runtime changes its user.
+    /// Sends a signal with `kill`. SIGTERM is delivered once, because a second one means something
+    /// else to many programs. A failed attempt does not count: a starting container belongs to root
+    /// until the runtime changes its user.
     fn send(
         &mut self,
         process: Pid,

@@ -1,4 +1,5 @@
-//! The gateway process: forwards TCP connections between the pods of one tenant in different members.
+//! The gateway process: forwards TCP connections between the pods of one tenant in different
+//! members.
 //!
 //! ```text
 //!  pod ─► Service ─► outbound ══ mutual TLS ══► inbound ─► ready pod
@@ -6,7 +7,8 @@
 //!                     tables: ConfigMaps that the operator writes
 //! ```
 //!
-//! It runs in pods of its own, holds no key of the member, and goes on with its last tables while the operator or the API server is down.
+//! It runs in pods of its own, holds no key of the member, and goes on with its last tables while
+//! the operator or the API server is down.
 
 mod inbound;
 mod metrics;
@@ -48,7 +50,8 @@ use crate::{
     settings::gateway::GatewayArguments,
 };
 
-/// How long it accepts connections after SIGTERM, until kube-proxy and load balancers have dropped this pod.
+/// How long it accepts connections after SIGTERM, until kube-proxy and load balancers have dropped
+/// this pod.
 const DEREGISTRATION: Duration = Duration::from_secs(10);
 
 /// Serves until `shutdown`, and then lets open connections finish.
@@ -170,7 +173,8 @@ async fn follow_tables(
     }
 }
 
-/// Each connection takes two descriptors, and container runtimes may start with a soft limit of 1,024.
+/// Each connection takes two descriptors, and container runtimes may start with a soft limit of
+/// 1,024.
 fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

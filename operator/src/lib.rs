@@ -1,4 +1,5 @@
-//! The programs of the operator, and the wiring of its roles. Each role is a crate, whose modules this crate re-exports.
+//! The programs of the operator, and the wiring of its roles. Each role is a crate, whose modules
+//! this crate re-exports.
 //!
 //! - [`ops`]: probes, metrics, the log, notifications.
 //! - [`fence`]: the container that ends a pod whose lease is over.

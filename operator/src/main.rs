@@ -1,4 +1,5 @@
-//! The operator's executable: parses arguments, returns an exit code, and gives the operator access to this machine.
+//! The operator's executable: parses arguments, returns an exit code, and gives the operator access
+//! to this machine.
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
@@ -25,8 +26,9 @@ use kube::config::Kubeconfig;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{info, warn};
 
-/// The stack of each thread of the runtime. Polling the nested futures of a member takes 1.1 MiB without optimisation, which is more than
-/// half of the default. Only the touched pages take memory.
+/// The stack of each thread of the runtime. Polling the nested futures of a member takes 1.1 MiB
+/// without optimisation, which is more than half of the default. Only the touched pages take
+/// memory.
 const STACK_BYTES: usize = 32 << 20;
 
 /// Joins Kubernetes clusters of independent owners into one federation without a hub.
@@ -35,10 +37,12 @@ const STACK_BYTES: usize = 32 << 20;
 enum Subcommand {
     #[command(flatten)]
     Public(Action),
-    /// Answer the DNS names of the namespace SHOWN with the Services of the namespace REAL. The operator starts it for a rehearsal.
+    /// Answer the DNS names of the namespace SHOWN with the Services of the namespace REAL. The
+    /// operator starts it for a rehearsal.
     #[command(hide = true)]
     AliasNames { real: String, shown: String },
-    /// Copy /etc/hosts to TARGET, with the namespace SHOWN instead of REAL. It runs as an init container in a rehearsal.
+    /// Copy /etc/hosts to TARGET, with the namespace SHOWN instead of REAL. It runs as an init
+    /// container in a rehearsal.
     #[command(hide = true)]
     AliasHosts {
         real: String,
@@ -252,7 +256,8 @@ async fn client(kubeconfig: Option<&Path>) -> anyhow::Result<kube::Client> {
             .await
             .context("no cluster found; name one with --kubeconfig")?,
     };
-    // kube takes `HTTPS_PROXY` for every API server, whatever `NO_PROXY` says. An operator is beside its API server.
+    // kube takes `HTTPS_PROXY` for every API server, whatever `NO_PROXY` says. An operator is
+    // beside its API server.
     if !names_proxy(kubeconfig) {
         config.proxy_url = None;
     }

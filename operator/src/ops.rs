@@ -1,8 +1,10 @@
 //! Operations: the interfaces for the people and systems that run an operator.
 //!
-//! - [`admin`]: probes and metrics over HTTP. [`readiness`]: whether the operator is ready, and the cause if it is not.
+//! - [`admin`]: probes and metrics over HTTP. [`readiness`]: whether the operator is ready, and the
+//!   cause if it is not.
 //! - [`metrics`]: the metrics of the whole operator.
-//! - [`passes`]: the passes for the fences of pods. [`admission`]: the webhook that adds fences to the pods of a source.
+//! - [`passes`]: the passes for the fences of pods. [`admission`]: the webhook that adds fences to
+//!   the pods of a source.
 //! - [`telemetry`]: the log.
 //! - [`notify`]: Events about workloads; failovers and halted rollouts also go to a [`webhook`].
 

@@ -1,4 +1,5 @@
-//! The modules of the release `e9f10fb` that have moved. Each has the items that still exist; `docs/releases/0.1.0.md` lists the others.
+//! The modules of the release `e9f10fb` that have moved. Each has the items that still exist;
+//! `docs/releases/0.1.0.md` lists the others.
 
 pub mod admin {
     pub use crate::ops::{

@@ -51,7 +51,8 @@ use crate::{
 #[doc(hidden)]
 pub use crate::environment::Environment;
 
-/// How long tasks may take to end. A leader transfers its leadership first, which takes at most two seconds.
+/// How long tasks may take to end. A leader transfers its leadership first, which takes at most two
+/// seconds.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 /// A running operator.
@@ -88,9 +89,11 @@ impl AllMetrics {
 }
 
 impl Operator {
-    /// Starts every task. Probes are answered from the start. Returns when the operator is a member and its tasks run.
+    /// Starts every task. Probes are answered from the start. Returns when the operator is a member
+    /// and its tasks run.
     ///
-    /// Boxed, so that what it runs is compiled with this crate, and not again with each program that starts an operator.
+    /// Boxed, so that what it runs is compiled with this crate, and not again with each program
+    /// that starts an operator.
     #[must_use = "it starts when it is polled"]
     pub fn start(
         settings: Settings,
@@ -293,7 +296,8 @@ impl Entered {
     }
 }
 
-/// Decides which operator of this member acts, and whether this one does: always, if it is the only one.
+/// Decides which operator of this member acts, and whether this one does: always, if it is the only
+/// one.
 fn elector(
     settings: &Settings,
     environment: &Environment,
@@ -308,7 +312,8 @@ fn elector(
     (elector, role)
 }
 
-/// The identity that the operators of this member share; `None` if the member has only one operator.
+/// The identity that the operators of this member share; `None` if the member has only one
+/// operator.
 fn shared_identity(settings: &Settings, environment: &Environment) -> Option<SharedIdentity> {
     let client = environment.kubernetes.clone()?;
     let name = settings.shared.clone()?.name;

@@ -1,4 +1,5 @@
-//! Three operators in one process, over real sockets, real TLS and real disks, without any API server.
+//! Three operators in one process, over real sockets, real TLS and real disks, without any API
+//! server.
 
 #![allow(
     clippy::unwrap_used,
@@ -284,7 +285,8 @@ async fn a_member_whose_report_is_of_no_use_stays_attached_and_is_never_full() {
     };
     let report = OwnCapacity::Measured(Arc::new(too_many));
     two.operator.uplink.report_capacity(report);
-    // Sent after the report on the same stream, so a stream that ended for it would answer this on another only.
+    // Sent after the report on the same stream, so a stream that ended for it would answer this on
+    // another only.
     two.accepted(grant_deployments()).await;
     let since = two.operator.uplink.standing().borrow().since;
     let (key, spec) = requesting(1);
@@ -618,7 +620,8 @@ async fn builds_of_different_age_vote_only_at_a_level_that_they_know() {
             .await;
     }
 
-    // What is decided at this level is not for a build that knows less: its member goes on without a vote.
+    // What is decided at this level is not for a build that knows less: its member goes on without
+    // a vote.
     four = four.becomes(2).await;
     let name = &four.settings.name;
     for member in [&one, &four] {

@@ -1,7 +1,7 @@
 //! The times in `docs/concepts/guarantees.md` follow from the constants of the code.
 //!
-//! The page has one block between two comments. This test computes that block and compares it with the page. With
-//! `UPDATE_GUARANTEES` set it writes the block instead.
+//! The page has one block between two comments. This test computes that block and compares it with
+//! the page. With `UPDATE_GUARANTEES` set it writes the block instead.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,8 +1,10 @@
-//! The import order inside each crate. Sibling modules never import one another in a circle, at any depth, and the layers of the operator,
-//! of `core` and of the planner import only from earlier layers. A module and its own submodules may use each other.
-//! In the plugin only `main` imports `arguments`. In `realize` and `observe` the methods of a type stand in its module or below it.
+//! The import order inside each crate. Sibling modules never import one another in a circle, at any
+//! depth, and the layers of the operator, of `core` and of the planner import only from earlier
+//! layers. A module and its own submodules may use each other. In the plugin only `main` imports
+//! `arguments`. In `realize` and `observe` the methods of a type stand in its module or below it.
 //!
-//! Checked in the sources, outside comments and tests: every path that begins with `crate::` or `super::`, followed through re-exports.
+//! Checked in the sources, outside comments and tests: every path that begins with `crate::` or
+//! `super::`, followed through re-exports.
 
 #![allow(
     clippy::unwrap_used,
@@ -106,7 +108,8 @@ impl Crate {
             .lines()
             .map(|it| it.split("//").next().unwrap())
             .collect();
-        // A hidden re-export from elsewhere keeps the path of an earlier release, and no module imports through it.
+        // A hidden re-export from elsewhere keeps the path of an earlier release, and no module
+        // imports through it.
         let text = lines
             .join("\n")
             .replace("#[doc(hidden)]\npub use self::", "use self::");
@@ -142,7 +145,8 @@ impl Crate {
         self.modules.insert(module, paths);
     }
 
-    /// The inherent `impl` blocks in `layer` that stand neither in the module of their type nor below it.
+    /// The inherent `impl` blocks in `layer` that stand neither in the module of their type nor
+    /// below it.
     fn stray_impls(&self, layer: &str) -> Vec<String> {
         let mut strays = Vec::new();
         for (module, path) in &self.impls {
@@ -172,7 +176,8 @@ impl Crate {
         let Some(name) = rest.first() else {
             return module.to_vec();
         };
-        // The root of `core` has inline modules that forward to the module of the same name in a layer.
+        // The root of `core` has inline modules that forward to the module of the same name in a
+        // layer.
         let forwarded = || {
             self.modules
                 .keys()
@@ -221,7 +226,8 @@ fn is_name(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '_'
 }
 
-/// Adds the paths at the start of `text`: `a::b`, or `{a::b, c}` behind a prefix. Returns the text after them.
+/// Adds the paths at the start of `text`: `a::b`, or `{a::b, c}` behind a prefix. Returns the text
+/// after them.
 fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Name>) -> &'t str {
     let text = text.trim_start();
     if let Some(mut rest) = text.strip_prefix('{') {
@@ -261,7 +267,8 @@ fn defined_type(line: &str) -> Option<&str> {
     words.next()?.split(|letter| !is_name(letter)).next()
 }
 
-/// The type of an `impl` block in `module`, from the text behind the keyword. `None` if the block implements a trait.
+/// The type of an `impl` block in `module`, from the text behind the keyword. `None` if the block
+/// implements a trait.
 fn inherent_type(block: &str, module: &[String]) -> Option<Name> {
     let (header, _) = block.split_once('{')?;
     let mut without_generics = String::new();
@@ -282,7 +289,8 @@ fn inherent_type(block: &str, module: &[String]) -> Option<Name> {
     paths.pop()
 }
 
-/// The modules in or between circles: the rest after removing, again and again, each module that imports none or that none imports.
+/// The modules in or between circles: the rest after removing, again and again, each module that
+/// imports none or that none imports.
 fn in_circles(mut imports: Imports) -> Vec<String> {
     loop {
         let before = imports.clone();

@@ -1,4 +1,5 @@
-//! `docs/reference/conditions.md` lists every reason that a condition of a workload or an Event about it can have, and no other.
+//! `docs/reference/conditions.md` lists every reason that a condition of a workload or an Event
+//! about it can have, and no other.
 //!
 //! Checked in the sources: the words in `CamelCase` of the modules that write them.
 

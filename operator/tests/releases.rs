@@ -1,4 +1,5 @@
-//! Opens the data directories, snapshots and backups that the releases wrote (`e2e/releases`), and compares their whole content.
+//! Opens the data directories, snapshots and backups that the releases wrote (`e2e/releases`), and
+//! compares their whole content.
 
 #![allow(
     clippy::unwrap_used,

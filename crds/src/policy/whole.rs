@@ -1,4 +1,5 @@
-//! A policy with the field `keepNamespaces` of its grants. A new field in [`Grant`](super::Grant) would break the code that builds one.
+//! A policy with the field `keepNamespaces` of its grants. A new field in [`Grant`](super::Grant)
+//! would break the code that builds one.
 
 use std::{borrow::Cow, collections::BTreeSet};
 

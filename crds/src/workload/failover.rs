@@ -1,4 +1,5 @@
-//! `spec.failover`: when a part of a workload leaves a member, when it moves back, and who stops what must not run twice.
+//! `spec.failover`: when a part of a workload leaves a member, when it moves back, and who stops
+//! what must not run twice.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

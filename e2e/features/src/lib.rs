@@ -1,6 +1,7 @@
-//! Cargo chooses the features of a dependency from the packages that a command selects, and compiles the dependency again for each
-//! choice. This crate names every dependency of the workspace and is a dev-dependency of the other crates. So `cargo demo`,
-//! `cargo test --workspace` and `cargo test --package NAME` share one build. The shipped programs are built without it.
+//! Cargo chooses the features of a dependency from the packages that a command selects, and
+//! compiles the dependency again for each choice. This crate names every dependency of the
+//! workspace and is a dev-dependency of the other crates. So `cargo demo`, `cargo test --workspace`
+//! and `cargo test --package NAME` share one build. The shipped programs are built without it.
 
 #[cfg(test)]
 mod tests {

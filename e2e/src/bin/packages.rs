@@ -9,14 +9,16 @@ use hanse_e2e::{
     package::{DEFAULT_REPOSITORY, Packages},
 };
 
-/// Writes the OCI images of the operator and the plugin, the chart, the plugin's archive, a krew manifest and checksums. Needs no Docker.
+/// Writes the OCI images of the operator and the plugin, the chart, the plugin's archive, a krew
+/// manifest and checksums. Needs no Docker.
 #[derive(Debug, Parser)]
 #[command(name = "cargo packages", bin_name = "cargo packages")]
 struct Arguments {
     /// The image's name without a tag. The packaged chart pulls it by default.
     #[arg(long, default_value = DEFAULT_REPOSITORY)]
     repository: String,
-    /// The URL under which the files will be published, for the krew manifest [default: the output directory].
+    /// The URL under which the files will be published, for the krew manifest [default: the output
+    /// directory].
     #[arg(long)]
     url: Option<String>,
     /// The output directory.
@@ -25,7 +27,8 @@ struct Arguments {
     /// Package the hanse-operator and kubectl-hanse in this directory instead of building them.
     #[arg(long, conflicts_with = "index_only")]
     binaries: Option<PathBuf>,
-    /// Write only the krew manifest and the checksums, after packages of several architectures were copied into the output directory.
+    /// Write only the krew manifest and the checksums, after packages of several architectures were
+    /// copied into the output directory.
     #[arg(long)]
     index_only: bool,
 }

@@ -41,10 +41,11 @@ impl Exec {
 }
 
 impl Cluster {
-    /// Lets `kubectl exec` run the programs in `programs`, in every pod, with one environment variable. Their standard input stays open.
+    /// Lets `kubectl exec` run the programs in `programs`, in every pod, with one environment
+    /// variable. Their standard input stays open.
     ///
-    /// The simulated kubelets ask nobody for credentials: until the cluster ends, every user of this machine can run a program as the user
-    /// who runs the tests.
+    /// The simulated kubelets ask nobody for credentials: until the cluster ends, every user of
+    /// this machine can run a program as the user who runs the tests.
     pub async fn allow_exec(
         &mut self,
         programs: &Path,

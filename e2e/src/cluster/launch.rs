@@ -27,7 +27,8 @@ impl Cluster {
             cluster.nodes_ready().await
         })
         .await?;
-        // The controller manager creates the default service account. Without it no pod can be created in a namespace.
+        // The controller manager creates the default service account. Without it no pod can be
+        // created in a namespace.
         self.await_ready("pods can be created", async |cluster| {
             cluster.has_service_account().await
         })
@@ -144,7 +145,8 @@ impl Cluster {
             ("initial-advertise-peer-urls", peers.clone()),
             ("initial-cluster", format!("n0={peers}")),
             ("log-level", "warn".to_owned()),
-            // The kernel keeps what a killed process has written. Only a machine's crash loses it, which is not tested.
+            // The kernel keeps what a killed process has written. Only a machine's crash loses it,
+            // which is not tested.
             ("unsafe-no-fsync", "true".to_owned()),
         ])
     }
@@ -177,7 +179,8 @@ impl Cluster {
             ("authorization-mode", "Node,RBAC".to_owned()),
             ("allow-privileged", "true".to_owned()),
             ("endpoint-reconciler-type", "none".to_owned()),
-            // Not used. Without it the API server looks for an address, and a machine without a network has none.
+            // Not used. Without it the API server looks for an address, and a machine without a
+            // network has none.
             ("advertise-address", "127.0.0.1".to_owned()),
             // Open watches would otherwise delay the end by a minute.
             ("shutdown-watch-termination-grace-period", "1s".to_owned()),
@@ -228,8 +231,9 @@ impl Cluster {
     }
 }
 
-/// A node lease lasts four seconds, because a restarted kwok can wait a quarter of that time before it starts pods. The debugging handlers
-/// serve `kubectl exec`, which runs no program before [`Cluster::allow_exec`].
+/// A node lease lasts four seconds, because a restarted kwok can wait a quarter of that time before
+/// it starts pods. The debugging handlers serve `kubectl exec`, which runs no program before
+/// [`Cluster::allow_exec`].
 const KWOK_OPTIONS: &str = "
 apiVersion: config.kwok.x-k8s.io/v1alpha1
 kind: KwokConfiguration

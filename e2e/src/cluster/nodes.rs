@@ -48,7 +48,8 @@ impl Nodes {
                 "topology.kubernetes.io/zone": format!("{}-{index}", self.region),
             }},
             "status": {
-                // kwok erases the addresses of a node that becomes ready again, unless it has both types.
+                // kwok erases the addresses of a node that becomes ready again, unless it has both
+                // types.
                 "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}, {"type": "Hostname", "address": "127.0.0.1"}],
                 "capacity": {"cpu": "16", "memory": "64Gi", "ephemeral-storage": "200Gi", "pods": "110"},
                 // The capacity without what the kubelet and the system of such a machine reserve.

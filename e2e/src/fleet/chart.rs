@@ -1,4 +1,5 @@
-//! Installs the chart's CRDs and RBAC, so that an operator process has exactly the rights that its pod would have.
+//! Installs the chart's CRDs and RBAC, so that an operator process has exactly the rights that its
+//! pod would have.
 
 use anyhow::Result;
 use hanse_crds::names::DEFAULT_NAMESPACE;
@@ -41,12 +42,14 @@ impl Fleet {
         cluster.kubectl(&established).await.map(drop)
     }
 
-    /// Takes the programs and the chart of this release from now on. Operators that were started before keep their program.
+    /// Takes the programs and the chart of this release from now on. Operators that were started
+    /// before keep their program.
     pub fn use_release(&mut self, release: Release) {
         self.release = release;
     }
 
-    /// Upgrades the CRDs, the RBAC and the operators of these members to the release in use. All stop before the first one starts.
+    /// Upgrades the CRDs, the RBAC and the operators of these members to the release in use. All
+    /// stop before the first one starts.
     pub async fn upgrade(&mut self, members: &[&str]) -> Result<()> {
         for member in members {
             self.install_chart(self.plan(member)?).await?;

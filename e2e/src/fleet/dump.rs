@@ -10,7 +10,8 @@ use super::{Fleet, Seat};
 /// Lines of each operator's log: the last seconds of it.
 const LOG_LINES: usize = 60;
 
-/// The kubectl commands for each cluster: first the objects of the federation, then Deployments and pods.
+/// The kubectl commands for each cluster: first the objects of the federation, then Deployments and
+/// pods.
 const QUESTIONS: [&[&str]; 3] = [
     &[
         "get",
@@ -30,7 +31,8 @@ const QUESTIONS: [&[&str]; 3] = [
 ];
 
 impl Fleet {
-    /// Prints the state to standard error. Not asynchronous, because it is called while a panic unwinds.
+    /// Prints the state to standard error. Not asynchronous, because it is called while a panic
+    /// unwinds.
     pub(super) fn dump(&self) {
         let mut out = std::io::stderr().lock();
         // If standard error is closed, the error cannot be reported anywhere.

@@ -1,4 +1,5 @@
-//! Makes clusters a federation as their owners would: one member founds it and invites the others, which join.
+//! Makes clusters a federation as their owners would: one member founds it and invites the others,
+//! which join.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -43,7 +44,8 @@ impl Fleet {
         self.found(founder).await?;
         for (earlier, member) in others.iter().enumerate() {
             let owner = self.plan(member)?.owner.clone();
-            // Only a member of the same owner may invite a further cluster of it. Any member may invite a new owner.
+            // Only a member of the same owner may invite a further cluster of it. Any member may
+            // invite a new owner.
             let mut inside = members.iter().take(earlier + 1);
             let of_owner =
                 inside.find(|name| self.plan(name).is_ok_and(|plan| plan.owner == owner));
@@ -94,7 +96,8 @@ impl Fleet {
         self.await_admission(member, member).await
     }
 
-    /// Issues an invitation for an owner in a member, with `kubectl hanse invite` and further flags of it.
+    /// Issues an invitation for an owner in a member, with `kubectl hanse invite` and further flags
+    /// of it.
     pub async fn invite(&self, sponsor: &str, owner: &str, flags: &[&str]) -> Result<String> {
         let arguments = [&["invite", "--owner", owner], flags].concat();
         let stdout = self.hanse(sponsor, &arguments).await?;
@@ -143,8 +146,9 @@ impl Fleet {
         Ok(())
     }
 
-    /// Starts a second operator of a member whose first one has the flags of [`shared`]. It ends with the returned value. It connects to
-    /// other members directly, so a link that the test has broken cuts off the first one alone.
+    /// Starts a second operator of a member whose first one has the flags of [`shared`]. It ends
+    /// with the returned value. It connects to other members directly, so a link that the test has
+    /// broken cuts off the first one alone.
     pub async fn start_standby(&self, member: &str) -> Result<Operator> {
         let [admin] = free_ports().await?.map(loopback);
         let mut flags = self.operator_flags(member)?;
@@ -164,7 +168,8 @@ impl Fleet {
         Ok(standby)
     }
 
-    /// Gives the operator of a member the pod that the chart would: `kubectl exec` in it runs the operator's program with its volume.
+    /// Gives the operator of a member the pod that the chart would: `kubectl exec` in it runs the
+    /// operator's program with its volume.
     pub async fn create_pod(&mut self, member: &str) -> Result<()> {
         let programs = self.release.binaries.operator().parent();
         let programs = programs.context("a program is in a folder")?.to_owned();
@@ -188,7 +193,8 @@ impl Fleet {
         self.kubectl(member, &wait).await.map(drop)
     }
 
-    /// The Secret with the identity of a member whose operator has the flags of [`shared`], as `docs/operations/backups.md` saves it.
+    /// The Secret with the identity of a member whose operator has the flags of [`shared`], as
+    /// `docs/operations/backups.md` saves it.
     pub async fn identity(&self, member: &str) -> Result<String> {
         let namespace = format!("--namespace={}", names::DEFAULT_NAMESPACE);
         let get = ["get", "secret", SHARED_NAME, "--output=yaml", &namespace];
@@ -199,7 +205,8 @@ impl Fleet {
         Ok(kept.collect::<Vec<_>>().join("\n"))
     }
 
-    /// Starts the operator of a killed member in another cluster, with nothing of the first one but this [`identity`](Self::identity).
+    /// Starts the operator of a killed member in another cluster, with nothing of the first one but
+    /// this [`identity`](Self::identity).
     pub async fn move_operator(&mut self, member: &str, to: &str, identity: &str) -> Result<()> {
         self.install_chart(self.plan(to)?).await?;
         self.apply_yaml(to, identity).await?;

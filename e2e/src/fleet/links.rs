@@ -1,7 +1,7 @@
 //! The links between operators: one proxy for each ordered pair of dialler and dialled.
 //!
-//! An operator advertises one address to all. The flag `--peer-via` makes each of the others dial a proxy of its own
-//! instead.
+//! An operator advertises one address to all. The flag `--peer-via` makes each of the others dial a
+//! proxy of its own instead.
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
@@ -48,7 +48,8 @@ impl PeerLinks {
             .map(|((_, to), proxy)| (to.as_str(), proxy.address()))
     }
 
-    /// `from` sends forward on the link that it dials, and backward on the link on which `to` dials it. Blocks both.
+    /// `from` sends forward on the link that it dials, and backward on the link on which `to` dials
+    /// it. Blocks both.
     pub(super) fn block(&self, from: &str, to: &str) -> Result<()> {
         let dialled = self
             .get(from, to)

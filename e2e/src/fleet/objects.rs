@@ -11,7 +11,8 @@ const READY: &str = r#"{.status.conditions[?(@.type=="Ready")].status}"#;
 const WHY: &str = r#"{.status.conditions[?(@.type=="Ready")].message}"#;
 
 impl Fleet {
-    /// The value of a JSON path of one object (`KIND/NAME`) in one member; empty if there is no such object or kind.
+    /// The value of a JSON path of one object (`KIND/NAME`) in one member; empty if there is no
+    /// such object or kind.
     pub async fn value(
         &self,
         member: &str,
@@ -97,7 +98,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until a JSON path of one object has this value; an empty value also means that there is no such object.
+    /// Waits until a JSON path of one object has this value; an empty value also means that there
+    /// is no such object.
     pub async fn await_value(
         &self,
         member: &str,

@@ -1,6 +1,8 @@
-//! Workloads: how a test applies and changes them, and how it reads their status and the objects that run.
+//! Workloads: how a test applies and changes them, and how it reads their status and the objects
+//! that run.
 //!
-//! Functions whose names start with `await` wait. Those that read do it once, so they can be used inside conditions.
+//! Functions whose names start with `await` wait. Those that read do it once, so they can be used
+//! inside conditions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,8 +29,8 @@ use crate::condition::await_condition;
 /// Replicas by member. A member without a Deployment of the workload has no entry.
 pub type Shares = BTreeMap<String, i32>;
 
-/// A workload with one Deployment. The Deployment has the workload's name, which is also the value of its label `app`.
-/// All examples have this form.
+/// A workload with one Deployment. The Deployment has the workload's name, which is also the value
+/// of its label `app`. All examples have this form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Workload {
     /// Its owner.
@@ -64,8 +66,9 @@ impl Fleet {
         self.apply_yaml(member, &text).await.map(drop)
     }
 
-    /// Applies `hosting-policy.yaml` in every member and waits until all of these policies are in the ledger. They are
-    /// when a probe workload, applied in `home`, is placed in every member. The probe is removed again.
+    /// Applies `hosting-policy.yaml` in every member and waits until all of these policies are in
+    /// the ledger. They are when a probe workload, applied in `home`, is placed in every member.
+    /// The probe is removed again.
     pub async fn await_consent_of_all(&self, home: &str) -> Result<()> {
         for member in self.members() {
             self.apply_example(member, "hosting-policy.yaml").await?;
@@ -212,8 +215,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// The [`shares`](Self::shares). An error unless they equal the placements and the condition `Ready` in `home` is
-    /// `True`.
+    /// The [`shares`](Self::shares). An error unless they equal the placements and the condition
+    /// `Ready` in `home` is `True`.
     pub async fn settled_shares(&self, home: &str, workload: &Workload) -> Result<Shares> {
         let status = self.workload_status(home, workload).await?;
         let ready = status
@@ -249,8 +252,8 @@ impl Fleet {
             .collect())
     }
 
-    /// The Events about a workload with a given reason in a cluster of its owner. They are found by the UID of the
-    /// object, as in `kubectl describe`.
+    /// The Events about a workload with a given reason in a cluster of its owner. They are found by
+    /// the UID of the object, as in `kubectl describe`.
     pub async fn events(
         &self,
         member: &str,

@@ -1,4 +1,5 @@
-//! An image of one layer, as a tar of the OCI image layout. It also has the `manifest.json` that `docker load` and `crane push` read.
+//! An image of one layer, as a tar of the OCI image layout. It also has the `manifest.json` that
+//! `docker load` and `crane push` read.
 
 use std::{fs, path::Path};
 

@@ -1,4 +1,5 @@
-//! `MariaDB` under `sysbench oltp_write_only`, copied with `consistency: Paused` from ext4 and from XFS. It needs root and 25 GB of disk.
+//! `MariaDB` under `sysbench oltp_write_only`, copied with `consistency: Paused` from ext4 and from
+//! XFS. It needs root and 25 GB of disk.
 
 use std::{
     fs,
@@ -20,7 +21,8 @@ use crate::{
     workspace::WorkDir,
 };
 
-/// `serve DIRECTORY` runs a server with the socket `DIRECTORY.socket`, and `load` runs sysbench against the primary.
+/// `serve DIRECTORY` runs a server with the socket `DIRECTORY.socket`, and `load` runs sysbench
+/// against the primary.
 const PRELUDE: &str = r#"set -e; data=$PWD/primary/volumes/data
 serve() { /usr/sbin/mariadbd --no-defaults --user=root --datadir="$1" --socket="$PWD/$(basename $1).socket" --skip-networking --skip-grant-tables \
   --innodb-buffer-pool-size=1G 2>>server.log; }
@@ -32,14 +34,16 @@ load() { sysbench oltp_write_only --mysql-socket=data.socket --mysql-db=test --t
 const CREATE: &str = r"mkdir database; mariadb-install-db --no-defaults --user=root --datadir=$PWD/database >/dev/null
 serve $PWD/database & await database; ln -s database.socket data.socket; load prepare >/dev/null; rm data.socket; sql database SHUTDOWN; wait";
 
-/// Each transaction deletes a row and inserts it again. The counts read each page of both indexes, and so check its checksum.
+/// Each transaction deletes a row and inserts it again. The counts read each page of both indexes,
+/// and so check its checksum.
 const OPEN: &str = r#"serve $PWD/opened & await opened
 for table in $(seq 8); do for index in PRIMARY k_$table; do
   [ "$(sql opened "SELECT COUNT(*) FROM test.sbtest$table FORCE INDEX ($index)")" = $ROWS ] || failed=$table
 done; done
 sql opened SHUTDOWN; wait; [ -z "$failed" ]"#;
 
-/// Makes the duplicate of the last copy equal to the next copy, and prints the bytes that this takes between two machines.
+/// Makes the duplicate of the last copy equal to the next copy, and prints the bytes that this
+/// takes between two machines.
 const RSYNC: &str = r#"rsync --archive --delete --inplace --no-whole-file --stats --no-human-readable follower/volumes/data/ opened |
 awk '/^Total bytes/ { sum += $4 } END { printf "%.0f", sum }'"#;
 

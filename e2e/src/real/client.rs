@@ -1,4 +1,5 @@
-//! An HTTP client in another network namespace: the program `pod get`, which answers one line for each URL.
+//! An HTTP client in another network namespace: the program `pod get`, which answers one line for
+//! each URL.
 
 use std::process::Stdio;
 
@@ -31,7 +32,8 @@ impl HttpClient {
         })
     }
 
-    /// The body of an answer with status 200. Anything else, and no answer within five seconds, is an error.
+    /// The body of an answer with status 200. Anything else, and no answer within five seconds, is
+    /// an error.
     pub async fn get(&mut self, url: &str) -> Result<String> {
         self.urls.write_all(format!("{url}\n").as_bytes()).await?;
         let answer = self

@@ -1,7 +1,9 @@
-//! Clients write numbered rows to `PostgreSQL` and numbered files to a volume through a drain, a power loss, a partition and a stale copy.
+//! Clients write numbered rows to `PostgreSQL` and numbered files to a volume through a drain, a
+//! power loss, a partition and a stale copy.
 //!
-//! Each event is an error if two servers took writes at once, or if a write is missing that Hanse did not report as possibly lost. The
-//! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
+//! Each event is an error if two servers took writes at once, or if a write is missing that Hanse
+//! did not report as possibly lost. The primaries alternate between bergen and riga, so that the
+//! owner's cluster stays up and shows the status.
 
 pub mod accidents;
 pub mod admin;
@@ -226,8 +228,8 @@ impl Drill {
         self.await_copies("riga", &[HOME], "Current").await
     }
 
-    /// Waits until each workload is ready in `primary`, and the home has a copy from there. The home is resynced if it was ahead of the
-    /// promoted copy.
+    /// Waits until each workload is ready in `primary`, and the home has a copy from there. The
+    /// home is resynced if it was ahead of the promoted copy.
     async fn await_failover(&self, primary: &str) -> Result<()> {
         self.await_copies(primary, &[], "").await?;
         let promoted = Timestamp::now();
@@ -250,7 +252,8 @@ impl Drill {
         Ok(())
     }
 
-    /// A drained member gets no new follower, so a drain of the home is interrupted until the home follows again.
+    /// A drained member gets no new follower, so a drain of the home is interrupted until the home
+    /// follows again.
     async fn resync_home(&self, store: Store) -> Result<()> {
         let is_drained = self.status(store).await?["excludedBy"]["Drained"].is_u64();
         let resync = format!("kubectl hanse resync shop/{} {HOME} --yes", store.name);
@@ -271,7 +274,8 @@ impl Drill {
 
     async fn resync(&mut self, primary: &str, member: &str) -> Result<()> {
         self.await_copies(primary, &[member], "Diverged").await?;
-        // The clients' pods belong to no workload, and Hanse deletes a guest namespace when the resync has removed its last copy.
+        // The clients' pods belong to no workload, and Hanse deletes a guest namespace when the
+        // resync has removed its last copy.
         let annotate = "kubectl annotate namespace amber--shop hanse.dev/keeps";
         self.shell(member, &format!("{annotate}=true")).await?;
         for writes in &self.writes {
@@ -305,7 +309,8 @@ impl Drill {
         Ok(serde_json::from_str(&self.shell(HOME, &get).await?)?)
     }
 
-    /// Waits until each workload is ready in `primary`, and its copies in `members` have this state.
+    /// Waits until each workload is ready in `primary`, and its copies in `members` have this
+    /// state.
     async fn await_copies(&self, primary: &str, members: &[&str], state: &str) -> Result<()> {
         self.await_copies_of(primary, 1, members, state).await
     }
@@ -398,7 +403,8 @@ impl Drill {
         Ok(())
     }
 
-    /// Compares the acknowledged writes with the stored writes, and with the loss that Hanse reports for the member `lost`.
+    /// Compares the acknowledged writes with the stored writes, and with the loss that Hanse
+    /// reports for the member `lost`.
     async fn judge(
         &mut self,
         event: &'static str,

@@ -1,5 +1,6 @@
-//! A client that verifies certificates calls a host name through a power loss. Pebble is the authority, lego takes the place of
-//! cert-manager, and `openssl s_server` that of an ingress controller.
+//! A client that verifies certificates calls a host name through a power loss. Pebble is the
+//! authority, lego takes the place of cert-manager, and `openssl s_server` that of an ingress
+//! controller.
 
 use std::{
     fs,
@@ -20,7 +21,8 @@ use crate::{
     yaml,
 };
 
-/// Debian's lego has no solver for acme-dns, so it runs this script, which makes the request of cert-manager's solver.
+/// Debian's lego has no solver for acme-dns, so it runs this script, which makes the request of
+/// cert-manager's solver.
 pub const SOLVER: &str = r#"#!/bin/sh
 [ "$1" = present ] || exit 0
 exec curl --silent --show-error --fail --noproxy '*' "$OPERATOR/acme-dns/update" --header "X-Api-User: $USERNAME" --header "X-Api-Key: $PASSWORD" \

@@ -42,7 +42,8 @@ pub(super) async fn open_gateways(fleet: &RealFleet) -> Result<()> {
     Ok(())
 }
 
-/// Waits until `kubectl hanse check` with these flags passes in each member, and shows the address of its gateway.
+/// Waits until `kubectl hanse check` with these flags passes in each member, and shows the address
+/// of its gateway.
 pub(super) async fn await_gateways(fleet: &RealFleet, check_flags: &str) -> Result<()> {
     let check = format!("kubectl hanse check {check_flags}");
     for machine in &fleet.machines {

@@ -109,8 +109,9 @@ impl Machine {
         self.directory.join("pod-logs")
     }
 
-    /// Runs shell commands as the cluster's administrator, with kubectl, helm and the packaged plugin, and returns their output. All
-    /// machines share the working directory. It works while the machine is cut off.
+    /// Runs shell commands as the cluster's administrator, with kubectl, helm and the packaged
+    /// plugin, and returns their output. All machines share the working directory. It works while
+    /// the machine is cut off.
     pub async fn shell(&self, script: &str) -> Result<String> {
         self.shell_with_input(script, "").await
     }
@@ -122,7 +123,8 @@ impl Machine {
             .map(drop)
     }
 
-    /// Runs a program as root on the node, where it sees this machine's processes and containerd only.
+    /// Runs a program as root on the node, where it sees this machine's processes and containerd
+    /// only.
     pub async fn on_node(&self, arguments: &[&str]) -> Result<String> {
         let namespaces = format!("/proc/{}/ns", self.namespace()?.process.id());
         let mut command = Command::new("nsenter");
@@ -196,7 +198,8 @@ impl Machine {
         Ok(self.directory.join(parent).join(volume.trim()))
     }
 
-    /// Does the job of a cloud's controller: gives a Service of type `LoadBalancer` this machine's address.
+    /// Does the job of a cloud's controller: gives a Service of type `LoadBalancer` this machine's
+    /// address.
     pub async fn assign_load_balancer(&self, namespace: &str, service: &str) -> Result<()> {
         let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": self.address()}]}}});
         self.shell(&format!("kubectl -n {namespace} patch service {service} --subresource=status --type=merge -p '{status}'")).await.map(drop)
@@ -207,8 +210,8 @@ impl Machine {
         switch.set_connected(self.port, is_connected).await
     }
 
-    /// Makes each round trip to another machine longer by this time, until the processes are dropped. Only one machine of a switch can
-    /// have a delay.
+    /// Makes each round trip to another machine longer by this time, until the processes are
+    /// dropped. Only one machine of a switch can have a delay.
     pub(super) async fn delay(
         &self,
         switch: &Switch,
@@ -296,7 +299,8 @@ impl Machine {
         self.apply(&format!("{driver}\n{storage}\n{ingress}")).await
     }
 
-    /// Adds empty volumes of 2 GiB to the default storage class. A cluster with two nodes provisions its volumes.
+    /// Adds empty volumes of 2 GiB to the default storage class. A cluster with two nodes
+    /// provisions its volumes.
     pub(super) async fn add_volumes(&self, count: usize) -> Result<()> {
         self.add_named_volumes("volume", count).await
     }
@@ -374,7 +378,8 @@ impl Machine {
         format!("hanse-e2e-{}", self.port)
     }
 
-    /// Succeeds once the last process of the machine's pods has ended. A stale cgroup delays the next kubelet by seconds.
+    /// Succeeds once the last process of the machine's pods has ended. A stale cgroup delays the
+    /// next kubelet by seconds.
     async fn remove_cgroups(&self) -> Result<()> {
         let root = Path::new("/sys/fs/cgroup");
         await_condition(

@@ -17,7 +17,8 @@ pub(super) struct NetworkNamespace {
 }
 
 impl NetworkNamespace {
-    /// Starts a command that begins with `unshare --net`. Returns only when the process has left the host's network.
+    /// Starts a command that begins with `unshare --net`. Returns only when the process has left
+    /// the host's network.
     pub(super) async fn start(
         name: &str,
         unshare: Command,

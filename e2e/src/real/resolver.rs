@@ -1,4 +1,5 @@
-//! Other DNS software: unbound as the resolver and as the parent zone on the switch, and `CoreDNS` to compare with.
+//! Other DNS software: unbound as the resolver and as the parent zone on the switch, and `CoreDNS`
+//! to compare with.
 
 use std::{fs, path::Path, process::Stdio};
 
@@ -26,8 +27,8 @@ const PARENT: &str = "192.0.2.2";
 const APEX: &str = "$TTL 300\nexample.com. SOA ns.example.com. hostmaster.example.com. 1 7200 1800 1209600 1\nexample.com. NS ns.example.com.\n";
 
 impl RealFleet {
-    /// Gives each name server an address and delegates the zone to all of them. Returns the parent zone and the resolver once
-    /// `kubectl hanse check` passes. Both end when they are dropped.
+    /// Gives each name server an address and delegates the zone to all of them. Returns the parent
+    /// zone and the resolver once `kubectl hanse check` passes. Both end when they are dropped.
     pub async fn delegate_zone(&self) -> Result<[Process; 2]> {
         let servers = self.start_resolver(&delegation(self).await?).await?;
         let check = format!("kubectl hanse check --resolver {RESOLVER}");
@@ -40,7 +41,8 @@ impl RealFleet {
         Ok(servers)
     }
 
-    /// Starts a server of `example.com` with `records`, and a resolver with default caching. Both end when they are dropped.
+    /// Starts a server of `example.com` with `records`, and a resolver with default caching. Both
+    /// end when they are dropped.
     async fn start_resolver(&self, records: &str) -> Result<[Process; 2]> {
         self.switch.ip("link set lo up").await?;
         self.switch
@@ -81,7 +83,8 @@ impl RealFleet {
         )?)
     }
 
-    /// Starts `pod load` on the switch, and waits until it has resolved `host`. It ends when its standard input is closed.
+    /// Starts `pod load` on the switch, and waits until it has resolved `host`. It ends when its
+    /// standard input is closed.
     pub async fn start_load(&self, host: &str) -> Result<Child> {
         self.start_load_at(host, "5ms").await
     }

@@ -21,7 +21,8 @@ pub(super) enum Family {
 }
 
 impl Family {
-    /// The address at a port, in a range that is reserved for documentation. The switch itself is port 1.
+    /// The address at a port, in a range that is reserved for documentation. The switch itself is
+    /// port 1.
     pub(super) fn address(self, port: u8) -> IpAddr {
         match self {
             Self::Ipv4 => [192, 0, 2, port].into(),
@@ -79,7 +80,8 @@ impl Switch {
         )
     }
 
-    /// Gives a namespace its `eth0`. The MAC address is the same after each boot, so no neighbour waits for its ARP cache.
+    /// Gives a namespace its `eth0`. The MAC address is the same after each boot, so no neighbour
+    /// waits for its ARP cache.
     pub(super) async fn plug(&self, port: u8, machine: &NetworkNamespace) -> Result<()> {
         let process = machine.process.id();
         self.ip(&format!("link add port{port} type veth peer name eth0 address 02:00:00:00:00:{port:02x} netns {process}")).await?;
@@ -99,8 +101,8 @@ impl Switch {
         self.ip(&format!("link set port{port} {master} up")).await
     }
 
-    /// Delays each packet to and from `port` until the processes are dropped. `wirefilter` does that in user space, because not every
-    /// kernel has netem.
+    /// Delays each packet to and from `port` until the processes are dropped. `wirefilter` does
+    /// that in user space, because not every kernel has netem.
     pub(super) async fn delay(
         &self,
         port: u8,
@@ -127,7 +129,8 @@ impl Switch {
                 testbed.reaper(),
             )
         };
-        // Both programs end at the end of their input, and a FIFO that is open for writing too has no end.
+        // Both programs end at the end of their input, and a FIFO that is open for writing too has
+        // no end.
         let hub = spawn(
             "mkfifo input; exec vde_switch --hub --tap near --sock $PWD/hub <>input".to_owned(),
         )?;

@@ -1,4 +1,5 @@
-//! The programs in the directory that `KUBEBUILDER_ASSETS` names. The testbed runs them instead of compiling its own.
+//! The programs in the directory that `KUBEBUILDER_ASSETS` names. The testbed runs them instead of
+//! compiling its own.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +26,8 @@ pub(super) struct Installed(BTreeMap<&'static str, PathBuf>);
 impl Installed {
     pub(super) fn from_environment() -> Result<Self, TestbedError> {
         match env::var_os("KUBEBUILDER_ASSETS").filter(|it| !it.is_empty()) {
-            // Cargo runs tests in the directory of their crate, and the demo in the user's directory.
+            // Cargo runs tests in the directory of their crate, and the demo in the user's
+            // directory.
             Some(directory) => Self::find(&crate::workspace::root().join(directory)),
             None => Ok(Self::default()),
         }

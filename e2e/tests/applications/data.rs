@@ -11,7 +11,8 @@ use super::app::{App, HOME, IDENTITY, NAME, SECOND, object, only};
 const CLAIM: &str = "pvc/data-db-0";
 const PODS: &str = "{.items[*].metadata.name}";
 
-/// Makes a volume in both clusters, and returns a `StatefulSet` for it that asks Kubernetes to delete its claims.
+/// Makes a volume in both clusters, and returns a `StatefulSet` for it that asks Kubernetes to
+/// delete its claims.
 async fn database(app: &App<'_>) -> Result<String> {
     let class = format!(
         "storageClassName: {}, accessModes: [ReadWriteOnce]",

@@ -1,4 +1,5 @@
-//! The page with 100 members and 10,000 workloads in a real API server. No operator runs: the test writes the statuses.
+//! The page with 100 members and 10,000 workloads in a real API server. No operator runs: the test
+//! writes the statuses.
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,7 +16,8 @@ const CLUSTER: &str = "lubeck";
 const MEMBERS: usize = 100;
 const WORKLOADS: usize = 10_000;
 
-/// Installs the CRD of `K` without its status subresource, so that one request creates an object with its status.
+/// Installs the CRD of `K` without its status subresource, so that one request creates an object
+/// with its status.
 async fn define<K: CustomResourceExt>(fleet: &Fleet) -> Result<()> {
     let mut definition = K::crd();
     definition.spec.versions[0].subresources = None;
@@ -53,7 +55,8 @@ fn member(number: usize) -> Value {
     })
 }
 
-/// Each thousandth workload is not ready, with markup in its message. Each hundredth has data and a name.
+/// Each thousandth workload is not ready, with markup in its message. Each hundredth has data and a
+/// name.
 fn workload(number: usize) -> Value {
     let condition = |kind: &str, holds: bool, reason: &str, message: &str| {
         let status = if holds { "True" } else { "False" };

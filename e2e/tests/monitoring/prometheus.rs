@@ -20,7 +20,8 @@ pub(super) struct Prometheus {
     _process: Child,
 }
 
-/// An operator with the labels that a `ServiceMonitor` adds, and the `cluster` of a Prometheus that sees several clusters.
+/// An operator with the labels that a `ServiceMonitor` adds, and the `cluster` of a Prometheus that
+/// sees several clusters.
 pub(super) fn target(cluster: &str, service: &str, pod: &str, address: SocketAddr) -> Value {
     let labels = json!({"cluster": cluster, "namespace": NAMESPACE, "job": service, "service": service, "pod": pod, "endpoint": "admin"});
     json!({"targets": [address], "labels": labels})
@@ -63,7 +64,8 @@ impl Prometheus {
         items(&data["result"]).map(sample).collect()
     }
 
-    /// The state of each alert by its name. An error unless every rule has been evaluated without an error.
+    /// The state of each alert by its name. An error unless every rule has been evaluated without
+    /// an error.
     pub(super) async fn alerts(&self) -> Result<BTreeMap<String, String>> {
         let data = self.get("rules", &[]).await?;
         let rules = items(&data["groups"]).flat_map(|group| items(&group["rules"]));

@@ -121,7 +121,8 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
     Ok(())
 }
 
-/// The API server frees a cluster IP only after it has announced the deletion of the Service. A finalizer widens that gap.
+/// The API server frees a cluster IP only after it has announced the deletion of the Service. A
+/// finalizer widens that gap.
 async fn a_deleted_stand_in_returns_with_its_cluster_ip(member: &Machine) -> Result<()> {
     let get = "kubectl get service sessions -n shop -o jsonpath={.spec.clusterIP}";
     let before = member.shell(get).await?;

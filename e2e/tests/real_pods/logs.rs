@@ -98,7 +98,8 @@ async fn a_crash_in_another_owners_cluster_can_be_debugged(
     Ok(())
 }
 
-/// The stranger has a workload of the same namespace and name, so that its plugin sends the request.
+/// The stranger has a workload of the same namespace and name, so that its plugin sends the
+/// request.
 async fn another_owner_reads_nothing(stranger: &Machine, host: &str) -> Result<()> {
     stranger.apply("{apiVersion: hanse.dev/v1alpha1, kind: FederatedWorkload, metadata: {name: chatty, namespace: default},
         spec: {placement: {owners: []}, manifests: [{apiVersion: v1, kind: ConfigMap, metadata: {name: own}}]}}").await?;
@@ -133,7 +134,8 @@ async fn the_hosts_grant_decides(home: &Machine, host: &Machine) -> Result<()> {
         .map(drop)
 }
 
-/// Waits until `pods` pods have 10,000 lines more than `before`. Each pod's lines must count up from 0.
+/// Waits until `pods` pods have 10,000 lines more than `before`. Each pod's lines must count up
+/// from 0.
 async fn await_lines(
     home: &Machine,
     before: &BTreeMap<String, u64>,

@@ -1,4 +1,5 @@
-//! When each copy of a workload really ran, from the times that its containers print. The status of a pod lags by seconds.
+//! When each copy of a workload really ran, from the times that its containers print. The status of
+//! a pod lags by seconds.
 
 use std::{
     collections::BTreeMap,
@@ -54,7 +55,8 @@ impl Ticks {
             loop {
                 scans.tick().await;
                 for (member, directory) in &directories {
-                    // It fails if a file is deleted during the scan. The next scan finds the others.
+                    // It fails if a file is deleted during the scan. The next scan finds the
+                    // others.
                     let _ = open_new_logs(&mut lock(&found), member, directory);
                 }
             }
@@ -80,7 +82,8 @@ impl Ticks {
         Ok(run.await?.member)
     }
 
-    /// The longest time for which the workload ran in two members; `None` if it never did, not even for one tick.
+    /// The longest time for which the workload ran in two members; `None` if it never did, not even
+    /// for one tick.
     pub(super) fn overlap(&self, workload: &str) -> Option<Duration> {
         let runs = self.runs(workload);
         let mut longest = None;

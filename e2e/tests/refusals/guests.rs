@@ -1,4 +1,5 @@
-//! A host limits and ends its guests. Runs last in the fleet of `federation.rs`, because it revokes the host.
+//! A host limits and ends its guests. Runs last in the fleet of `federation.rs`, because it revokes
+//! the host.
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{

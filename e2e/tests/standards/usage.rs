@@ -21,7 +21,8 @@ const GUEST_NAMESPACE: &str = "fjord--guest";
 /// The cores of each pod.
 const CORES: f64 = 2.0;
 
-/// The sum of the lifetimes of the guest's pods in one cluster, from their binding to their deletion.
+/// The sum of the lifetimes of the guest's pods in one cluster, from their binding to their
+/// deletion.
 async fn lifetimes(client: Client, stop: CancellationToken) -> Duration {
     let pods: Api<Pod> = Api::namespaced(client, GUEST_NAMESPACE);
     let mut events = pin!(watcher::watcher(pods, watcher::Config::default()));
@@ -169,7 +170,8 @@ impl Story {
     }
 
     async fn the_focus_validator_reads_the_export(&self) -> Result<()> {
-        // FOCUS demands a null `InvoiceId` without an invoice, and the validator does not know that there is none.
+        // FOCUS demands a null `InvoiceId` without an invoice, and the validator does not know that
+        // there is none.
         let allowed = "InvoiceId-C-005-C";
         assert_eq!(self.broken_focus_rules("EUR").await?, [allowed]);
         let broken = self.broken_focus_rules("ZZZ").await?;

@@ -1,8 +1,9 @@
 //! Histograms that count nothing, instead of those that openraft keeps of its own work.
 //!
-//! Nobody reads them here: what an operator measures are its own metrics. The crate of this name makes tables for all precisions when the
-//! first value is counted, and they take 30 MB of each operator's memory for good. `[patch.crates-io]` in the workspace's `Cargo.toml`
-//! puts this in its place; it has what openraft uses, by the same names.
+//! Nobody reads them here: what an operator measures are its own metrics. The crate of this name
+//! makes tables for all precisions when the first value is counted, and they take 30 MB of each
+//! operator's memory for good. `[patch.crates-io]` in the workspace's `Cargo.toml` puts this in its
+//! place; it has what openraft uses, by the same names.
 
 use std::{fmt, marker::PhantomData};
 

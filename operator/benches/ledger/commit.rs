@@ -9,7 +9,8 @@ use tokio::time::Instant;
 
 use super::{Arguments, etcd, federation, percentile, print, rounded};
 
-/// How many propose at a time: one after the other, and enough for a voter to write several at once.
+/// How many propose at a time: one after the other, and enough for a voter to write several at
+/// once.
 const CLIENTS: [usize; 2] = [1, 16];
 
 const VOTERS: [usize; 3] = [1, 3, 5];
@@ -84,7 +85,8 @@ async fn hanse(voters: usize, clients: usize, commits: usize, directory: &Path) 
     Ok(took)
 }
 
-/// Has each client do its part of `commits`, one after the other. A tenth as many come before and are not measured.
+/// Has each client do its part of `commits`, one after the other. A tenth as many come before and
+/// are not measured.
 pub(super) async fn all<F: Future<Output = Result<()>>>(
     clients: usize,
     commits: usize,

@@ -1,5 +1,5 @@
-//! The same with etcd, as Kubernetes runs it: its own write-ahead log with fsync, on the same disk, and mutual TLS for clients and for its
-//! voters. What is written is not signed, which Hanse does.
+//! The same with etcd, as Kubernetes runs it: its own write-ahead log with fsync, on the same disk,
+//! and mutual TLS for clients and for its voters. What is written is not signed, which Hanse does.
 
 use std::{path::Path, process::Stdio, sync::Arc, time::Duration};
 

@@ -129,7 +129,8 @@ impl Member {
         Ok(invitation)
     }
 
-    /// Has a command of about a kilobyte decided that differs from the last one, and that no other member is told of.
+    /// Has a command of about a kilobyte decided that differs from the last one, and that no other
+    /// member is told of.
     pub(crate) async fn publish(&self, number: usize) -> Result<()> {
         let kind = |at: usize| GroupKind {
             group: format!("{}.example.com", "x".repeat(LENGTH)),

@@ -1,5 +1,6 @@
-//! A member that only holds its lease. It reads what it is told and forgets it, so that thousands fit in one process. When it attaches, it
-//! says that it has the list of members, as one does that attaches again, and so gets only the rows that are new.
+//! A member that only holds its lease. It reads what it is told and forgets it, so that thousands
+//! fit in one process. When it attaches, it says that it has the list of members, as one does that
+//! attaches again, and so gets only the rows that are new.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -30,7 +31,8 @@ use tonic::{Code, Response, Status, transport::Channel};
 
 use super::relay::Relay;
 
-/// How long a newcomer waits before it asks again, and a voter before it opens another call for heartbeats.
+/// How long a newcomer waits before it asks again, and a voter before it opens another call for
+/// heartbeats.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 
 /// Longer than any step takes.
@@ -64,7 +66,8 @@ struct Stream {
 }
 
 impl Light {
-    /// Joins, and holds its lease from then on. `known` is a [`Known`](hanse_core::slice::Known) in JSON, what it says that it has.
+    /// Joins, and holds its lease from then on. `known` is a [`Known`](hanse_core::slice::Known) in
+    /// JSON, what it says that it has.
     pub(super) async fn join(
         name: &str,
         invitation: Invitation,

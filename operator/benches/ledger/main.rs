@@ -1,4 +1,5 @@
-//! What the ledger costs, with whole operators on this machine: real sockets, real TLS, real fsync, and no API servers.
+//! What the ledger costs, with whole operators on this machine: real sockets, real TLS, real fsync,
+//! and no API servers.
 //!
 //! | case | what it measures |
 //! |---|---|
@@ -38,7 +39,8 @@ struct Arguments {
     /// On the disk that is measured; a directory in memory has no fsync
     #[arg(long, default_value = ".")]
     directory: PathBuf,
-    /// How many commands for each number of voters and clients; 0 leaves this case out, as it does the others
+    /// How many commands for each number of voters and clients; 0 leaves this case out, as it does
+    /// the others
     #[arg(long, default_value_t = 2_000)]
     commits: usize,
     /// How many members hold their leases

@@ -1,4 +1,5 @@
-//! What a leader uses while many members do nothing but hold their leases. It runs in a process of its own.
+//! What a leader uses while many members do nothing but hold their leases. It runs in a process of
+//! its own.
 
 use std::{
     collections::BTreeMap,
@@ -48,7 +49,8 @@ const REST: Duration = Duration::from_secs(30);
 enum Attached {
     /// To the leader, the only voter.
     ToLeader,
-    /// To two other voters, which relay them to the leader; see [`relay`](super::relay) for what is left out.
+    /// To two other voters, which relay them to the leader; see [`relay`](super::relay) for what is
+    /// left out.
     ToOthers,
 }
 
@@ -152,7 +154,8 @@ async fn measure(arguments: &Arguments, attached: Attached) -> Result<()> {
     print(&line, arguments.json)
 }
 
-/// Has so many members join, attached to the leader or to the `relaying` voters. The `first` member invites them.
+/// Has so many members join, attached to the leader or to the `relaying` voters. The `first` member
+/// invites them.
 async fn join(
     members: usize,
     first: &Member,

@@ -1,6 +1,7 @@
-//! Takes the place of a voter that relays the streams of its members to the leader. For the leader it is the same: the streams and the
-//! heartbeats come over one connection, in the name of a real voter. The members' own connections to that voter are left out, because
-//! thousands of them need more processor time than the leader that is measured.
+//! Takes the place of a voter that relays the streams of its members to the leader. For the leader
+//! it is the same: the streams and the heartbeats come over one connection, in the name of a real
+//! voter. The members' own connections to that voter are left out, because thousands of them need
+//! more processor time than the leader that is measured.
 
 use std::{
     collections::BTreeSet,
@@ -35,7 +36,8 @@ const COLLECT: Duration = Duration::from_millis(20);
 /// How many of these are between two heartbeats of a member, by default half a second.
 const TURNS: u64 = 25;
 
-/// The stream numbers up to this value belong to the real voter, which counts from 1. The leader keeps one stream for each voter and number.
+/// The stream numbers up to this value belong to the real voter, which counts from 1. The leader
+/// keeps one stream for each voter and number.
 const RESERVED_STREAMS: u64 = 1_000;
 
 pub(super) struct Relay {

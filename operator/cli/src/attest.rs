@@ -36,7 +36,8 @@ enum Action {
 
 /// Print a signed attestation. This needs no cluster.
 ///
-/// The attestation replaces the issuer's earlier attestation of the member, so an attestation without a claim revokes that claim.
+/// The attestation replaces the issuer's earlier attestation of the member, so an attestation
+/// without a claim revokes that claim.
 #[derive(Debug, Args)]
 struct Sign {
     /// File with the issuer's Ed25519 private key in PEM.

@@ -1,4 +1,5 @@
-//! `kubectl hanse audit verify`: checks by their signatures that most voters have signed the ledger.
+//! `kubectl hanse audit verify`: checks by their signatures that most voters have signed the
+//! ledger.
 
 mod report;
 

@@ -24,9 +24,10 @@ use crate::{
 
 /// Back up the ledger to a file that only its owner can read.
 ///
-/// This cluster's operator writes the backup while it runs, and must be a voter. The backup contains all decisions of the federation and
-/// all user data, including Secrets, so it is encrypted to your age key (`age-keygen -o key.txt`). Store the key separately: the backup
-/// cannot be read without it.
+/// This cluster's operator writes the backup while it runs, and must be a voter. The backup
+/// contains all decisions of the federation and all user data, including Secrets, so it is
+/// encrypted to your age key (`age-keygen -o key.txt`). Store the key separately: the backup cannot
+/// be read without it.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
     /// Output file, replaced only by a complete backup; `-` for standard output.

@@ -35,24 +35,28 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Check a cluster before or after installation.
 ///
-/// Before: the Kubernetes version, the storage class and your RBAC permissions. After: the operator's volume, version and permissions,
-/// whether its peer address routes to this cluster, connectivity between all voters, and whether a single owner or provider holds a
-/// majority of the votes. Each warning and failure has a remedy. Only a failure sets the exit code to 1.
+/// Before: the Kubernetes version, the storage class and your RBAC permissions. After: the
+/// operator's volume, version and permissions, whether its peer address routes to this cluster,
+/// connectivity between all voters, and whether a single owner or provider holds a majority of the
+/// votes. Each warning and failure has a remedy. Only a failure sets the exit code to 1.
 #[derive(Debug, Args)]
 pub(crate) struct Check {
     /// Run the pre-installation checks, even if Hanse is or was installed here.
     #[arg(long)]
     pre: bool,
-    /// Storage class that you will set as `persistence.storageClassName`. Defaults to the cluster's default class.
+    /// Storage class that you will set as `persistence.storageClassName`. Defaults to the cluster's
+    /// default class.
     #[arg(long, value_name = "NAME")]
     storage_class: Option<String>,
-    /// Resolver for checking the delegation of DNS zones. Defaults to the first in /etc/resolv.conf.
+    /// Resolver for checking the delegation of DNS zones. Defaults to the first in
+    /// /etc/resolv.conf.
     #[arg(long, value_name = "IP")]
     resolver: Option<IpAddr>,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
-    /// Repeat the checks until none fails, for at most this long, as after an installation or an upgrade.
+    /// Repeat the checks until none fails, for at most this long, as after an installation or an
+    /// upgrade.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "5m", value_parser = duration)]
     wait: Option<Duration>,
     /// Timeout for the operator's response.

@@ -55,7 +55,8 @@ pub(crate) fn run(
     };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, PROGRAM, &mut script);
-    // The generator for bash spells a hyphen in the program's name in two ways, and then finds no verb's flags.
+    // The generator for bash spells a hyphen in the program's name in two ways, and then finds no
+    // verb's flags.
     let text = String::from_utf8_lossy(&script).replace("kubectl__subcmd__hanse", "kubectl__hanse");
     streams.answer_line(&text)
 }

@@ -19,27 +19,31 @@ use tower::{
 
 use crate::{failure::Failure, output::Color};
 
-/// A TCP connection across the world takes 0.3 s. Without this limit a firewall that drops packets delays the answer by
-/// 30 s.
+/// A TCP connection across the world takes 0.3 s. Without this limit a firewall that drops packets
+/// delays the answer by 30 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The API server usually asks for a pause of one second, so the retries end within the timeout of a call.
+/// The API server usually asks for a pause of one second, so the retries end within the timeout of
+/// a call.
 const RETRIES: u32 = 5;
 
-/// A retry needs a service that can be cloned, which is a queue of so many requests. Further requests wait.
+/// A retry needs a service that can be cloned, which is a queue of so many requests. Further
+/// requests wait.
 const QUEUED_REQUESTS: usize = 1024;
 
 /// Connection and output options.
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
-    /// Path to the kubeconfig file. Defaults to `$KUBECONFIG`, `~/.kube/config`, or the pod's service account.
+    /// Path to the kubeconfig file. Defaults to `$KUBECONFIG`, `~/.kube/config`, or the pod's
+    /// service account.
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
     /// Kubeconfig context to use. Defaults to the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// The namespace of the workload; by default the context's. `status`, `dashboard` and `usage` show only this namespace. For `invite`,
-    /// `check`, `revoke`, `drain`, `backup` and `restore`, the operator's namespace; by default hanse-system.
+    /// The namespace of the workload; by default the context's. `status`, `dashboard` and `usage`
+    /// show only this namespace. For `invite`, `check`, `revoke`, `drain`, `backup` and `restore`,
+    /// the operator's namespace; by default hanse-system.
     #[arg(short, long, global = true)]
     pub(crate) namespace: Option<String>,
     /// When to colour the output; `auto` means on a terminal, unless `NO_COLOR` is set.
@@ -47,7 +51,8 @@ pub(crate) struct Connection {
     pub(crate) color: Color,
 }
 
-/// A client that retries only after a 429. After any other failure, the user can run the command again.
+/// A client that retries only after a 429. After any other failure, the user can run the command
+/// again.
 pub(crate) async fn client(connection: &Connection) -> Result<Client, Failure> {
     let mut config = config(connection).await?;
     config.proxy_url = match written_proxy(connection) {
@@ -69,8 +74,9 @@ fn build(mut config: Config) -> Result<Client, kube::Error> {
         .build())
 }
 
-/// Repeats a request after a 429 and its `Retry-After`, as kubectl does. A restarted API server answers 429 until its watch cache is
-/// filled. kube's own policy also repeats a request after a 504, when the API server may have executed it.
+/// Repeats a request after a 429 and its `Retry-After`, as kubectl does. A restarted API server
+/// answers 429 until its watch cache is filled. kube's own policy also repeats a request after a
+/// 504, when the API server may have executed it.
 #[derive(Clone)]
 struct RetryThrottled(RetryPolicy);
 
@@ -133,7 +139,8 @@ fn written_proxy(connection: &Connection) -> Option<String> {
     cluster.proxy_url.filter(|url| !url.is_empty())
 }
 
-/// The proxy that the environment has for an API server, as kubectl finds it: none for this machine, nor for what `NO_PROXY` names.
+/// The proxy that the environment has for an API server, as kubectl finds it: none for this
+/// machine, nor for what `NO_PROXY` names.
 fn proxy_for(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Option<Uri> {
     let host = server.host()?.trim_matches(['[', ']']);
     if host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback()) {
@@ -175,8 +182,8 @@ mod tests {
 
     use super::*;
 
-    /// Sends one request to an API server that first answers `failures` times with `status`. Returns whether the call succeeded, and
-    /// the number of requests that arrived.
+    /// Sends one request to an API server that first answers `failures` times with `status`.
+    /// Returns whether the call succeeded, and the number of requests that arrived.
     async fn call(status: StatusCode, failures: usize) -> (bool, usize) {
         let requests = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&requests);

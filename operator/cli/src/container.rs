@@ -1,4 +1,5 @@
-//! Runs `hanse-operator` in the container of the operator that has the ledger's volume, as `kubectl exec` does.
+//! Runs `hanse-operator` in the container of the operator that has the ledger's volume, as
+//! `kubectl exec` does.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 
@@ -20,7 +21,8 @@ use crate::{
     parsers::duration,
 };
 
-/// The buffer size for each direction of the stream, in bytes. kube's own limit of 1 KiB would split a large ledger into a hundred thousand pieces.
+/// The buffer size for each direction of the stream, in bytes. kube's own limit of 1 KiB would
+/// split a large ledger into a hundred thousand pieces.
 const BUFFER: usize = 1 << 20;
 
 /// The operator pod that mounts the ledger's volume.

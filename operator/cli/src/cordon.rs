@@ -1,4 +1,5 @@
-//! `kubectl hanse cordon` and `uncordon`: set whether this cluster's member takes new placements. The plugin edits the `Member`, and the operator tells the federation.
+//! `kubectl hanse cordon` and `uncordon`: set whether this cluster's member takes new placements.
+//! The plugin edits the `Member`, and the operator tells the federation.
 
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ pub(crate) struct Cordon {
     own: Own,
 }
 
-/// Mark this cluster as schedulable. Drained workloads move back after their `failover.failback.after`.
+/// Mark this cluster as schedulable. Drained workloads move back after their
+/// `failover.failback.after`.
 #[derive(Debug, Args)]
 pub(crate) struct Uncordon {
     #[command(flatten)]
@@ -89,7 +91,8 @@ pub(crate) async fn set(
     agreement(&api, &patched, limit).await
 }
 
-/// Waits until the federation has the description in `patched`, or a later description, or rejects it.
+/// Waits until the federation has the description in `patched`, or a later description, or rejects
+/// it.
 async fn agreement(api: &Api<Member>, patched: &Member, limit: Duration) -> Result<(), Failure> {
     let name = patched.name_any();
     let mut objection = None;

@@ -5,7 +5,8 @@
 //!            ◄──────── question, inspect: history, what-if, pods and logs ◄──┘
 //! ```
 //!
-//! `access` guards every request. The browser never gets the kubeconfig's credentials, nor the manifests of a workload.
+//! `access` guards every request. The browser never gets the kubeconfig's credentials, nor the
+//! manifests of a workload.
 
 use std::{
     env,
@@ -35,8 +36,8 @@ use board::Board;
 
 /// Open a live, read-only web page of the federation.
 ///
-/// The page is served on 127.0.0.1 until you interrupt the command, and shows only what your kubeconfig may read. Its address, which is
-/// printed on standard output, contains a secret token.
+/// The page is served on 127.0.0.1 until you interrupt the command, and shows only what your
+/// kubeconfig may read. Its address, which is printed on standard output, contains a secret token.
 #[derive(Debug, Args)]
 pub(crate) struct Dashboard {
     /// Port on 127.0.0.1. The default is a free port.

@@ -1,5 +1,6 @@
-//! `kubectl hanse promote`, `accept-loss`, `resync` and `rewind`: the decisions about data that only a user may make. Each is bound to an epoch of
-//! the status, so that it holds for no later failure.
+//! `kubectl hanse promote`, `accept-loss`, `resync` and `rewind`: the decisions about data that
+//! only a user may make. Each is bound to an epoch of the status, so that it holds for no later
+//! failure.
 
 mod copies;
 mod decision;
@@ -42,7 +43,8 @@ const STARTS_WITHIN: Duration = Duration::from_mins(1);
 /// The arguments of each decision.
 #[derive(Debug, Args)]
 struct Common {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Do not ask for confirmation.
@@ -55,11 +57,12 @@ struct Common {
 
 /// Start the copy of a workload's data in one member as its primary.
 ///
-/// A ready primary hands over to a current follower, and nothing is lost. Otherwise the command names the writes that will be missing.
-/// Naming the primary itself starts its volumes as they are, for example after you have restored them from a backup.
+/// A ready primary hands over to a current follower, and nothing is lost. Otherwise the command
+/// names the writes that will be missing. Naming the primary itself starts its volumes as they are,
+/// for example after you have restored them from a backup.
 ///
-/// Without MEMBER, you declare that the lost host of a `Single` is off, and the failover goes on as if it were automatic. That ends the wait
-/// of a pin or of `failover.after`.
+/// Without MEMBER, you declare that the lost host of a `Single` is off, and the failover goes on as
+/// if it were automatic. That ends the wait of a pin or of `failover.after`.
 #[derive(Debug, Args)]
 pub(crate) struct Promote {
     #[command(flatten)]
@@ -71,7 +74,8 @@ pub(crate) struct Promote {
 
 /// Replace a lost primary by a copy that is older than `data.maxLoss`.
 ///
-/// The writes since that copy are missing afterwards. If the lost member returns, it keeps its data until `kubectl hanse resync`.
+/// The writes since that copy are missing afterwards. If the lost member returns, it keeps its data
+/// until `kubectl hanse resync`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptLoss {
     #[command(flatten)]
@@ -80,8 +84,8 @@ pub(crate) struct AcceptLoss {
 
 /// Replace the data in one member by the primary's, so that it follows again.
 ///
-/// Use it on a member whose data has diverged, after you have saved the writes that you need, or on a follower that cannot catch up.
-/// The primary must be ready.
+/// Use it on a member whose data has diverged, after you have saved the writes that you need, or on
+/// a follower that cannot catch up. The primary must be ready.
 #[derive(Debug, Args)]
 pub(crate) struct Resync {
     #[command(flatten)]
@@ -93,12 +97,14 @@ pub(crate) struct Resync {
 
 /// Return the volumes of a workload to an older copy.
 ///
-/// The primary stops and keeps its files. The member with that copy, which may be the primary, restores it and starts. `kubectl hanse copies` lists the copies.
+/// The primary stops and keeps its files. The member with that copy, which may be the primary,
+/// restores it and starts. `kubectl hanse copies` lists the copies.
 #[derive(Debug, Args)]
 pub(crate) struct Rewind {
     #[command(flatten)]
     common: Common,
-    /// Use the newest copy that began at or before this time, such as 2026-03-01T14:00:00Z, or this long ago, such as 2h.
+    /// Use the newest copy that began at or before this time, such as 2026-03-01T14:00:00Z, or this
+    /// long ago, such as 2h.
     #[arg(long, value_name = "TIME", value_parser = time)]
     to: Timestamp,
 }
@@ -164,7 +170,8 @@ pub(crate) async fn promote(
     }
     let plan = plan::promote(&workload.status, member);
     match carry_out(&workload, plan, &promote.common, streams).await {
-        // A deletion waits until the data is back in the source, and then takes the status with the promotion's result away.
+        // A deletion waits until the data is back in the source, and then takes the status with the
+        // promotion's result away.
         Err(Failure::Unchanged { .. }) if workload.has_deletion_ended().await? => {
             streams.answer_line(&format!("The deletion of {workload} has ended."))
         }
@@ -249,7 +256,8 @@ pub(crate) fn confirm_with(
     confirm(question, yes, streams)
 }
 
-/// The warning about the workloads of this owner that would lose writes if `members` were revoked; empty if there is none.
+/// The warning about the workloads of this owner that would lose writes if `members` were revoked;
+/// empty if there is none.
 pub(crate) async fn primaries_in(client: &Client, members: &[String]) -> String {
     if members.is_empty() {
         return String::new();

@@ -1,4 +1,5 @@
-//! `kubectl hanse diff`: shows the changes that applying a workload would make in each member, from dry runs in its hosts.
+//! `kubectl hanse diff`: shows the changes that applying a workload would make in each member, from
+//! dry runs in its hosts.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -31,12 +32,14 @@ const EXIT_CODES: &str = "Exit codes: 1 if anything would change or be refused; 
 
 /// Show the changes in each member if a workload were applied.
 ///
-/// Each member that would host the workload runs a server-side dry run, so the output includes rejections by quotas, policies and existing
-/// objects. Without a file, shows the changes that others made since the workload was applied.
+/// Each member that would host the workload runs a server-side dry run, so the output includes
+/// rejections by quotas, policies and existing objects. Without a file, shows the changes that
+/// others made since the workload was applied.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Diff {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(
         value_name = "WORKLOAD",
         required_unless_present = "filename",

@@ -1,4 +1,5 @@
-//! `kubectl hanse drain`: moves the workloads of this cluster to other members. The plugin requests the drain and shows its progress, and the leader carries it out.
+//! `kubectl hanse drain`: moves the workloads of this cluster to other members. The plugin requests
+//! the drain and shows its progress, and the leader carries it out.
 
 use std::{pin::pin, time::Duration};
 
@@ -25,14 +26,16 @@ const ANSWER: Duration = Duration::from_secs(30);
 
 /// Cordon this cluster and move its workloads to other members.
 ///
-/// A divided workload is removed once all its replicas are ready elsewhere; a single-instance workload stops, and then starts elsewhere.
-/// Workloads stay if no other member is eligible or has capacity. The member keeps its vote. To undo: kubectl hanse uncordon.
+/// A divided workload is removed once all its replicas are ready elsewhere; a single-instance
+/// workload stops, and then starts elsewhere. Workloads stay if no other member is eligible or has
+/// capacity. The member keeps its vote. To undo: kubectl hanse uncordon.
 #[derive(Debug, Args)]
 pub(crate) struct Drain {
     /// Name of this cluster's member.
     #[arg(value_parser = dns_label)]
     member: String,
-    /// Wait until the drain completes, and show the remaining workloads. Interrupting the wait does not stop the drain.
+    /// Wait until the drain completes, and show the remaining workloads. Interrupting the wait does
+    /// not stop the drain.
     #[arg(long)]
     wait: bool,
     /// Timeout for the drain.
@@ -96,8 +99,8 @@ struct Wait {
 }
 
 impl Wait {
-    /// Asks until nothing is left, or for `limit`; returns whether nothing is. It is never dropped while it asks, so that no question
-    /// stays in the cluster.
+    /// Asks until nothing is left, or for `limit`; returns whether nothing is. It is never dropped
+    /// while it asks, so that no question stays in the cluster.
     async fn until_drained(
         &mut self,
         client: Client,

@@ -1,4 +1,5 @@
-//! `kubectl hanse drill`: moves a workload off one host and back, and reports how its clients fared.
+//! `kubectl hanse drill`: moves a workload off one host and back, and reports how its clients
+//! fared.
 
 mod probe;
 mod rehearse;
@@ -36,19 +37,22 @@ use crate::{
 
 /// Prove a failover: rehearse it beside production, or move a workload off one host and back.
 ///
-/// With --rehearse, a follower starts its newest copy in an isolated namespace, runs the --check, and removes the namespace. Production
-/// runs on.
+/// With --rehearse, a follower starts its newest copy in an isolated namespace, runs the --check,
+/// and removes the namespace. Production runs on.
 ///
-/// Otherwise the workload leaves the host as in a drain, without losing a write, and its host names are probed from this machine. If a name does not answer
-/// beforehand, nothing moves. The report has the time of each step, the
-/// failed probes, and the writes that a real loss would have cost. The exit code is 1 if the drill fails. If this command is killed, the
-/// workload moves back by itself after --timeout and --hold.
+/// Otherwise the workload leaves the host as in a drain, without losing a write, and its host names
+/// are probed from this machine. If a name does not answer beforehand, nothing moves. The report
+/// has the time of each step, the failed probes, and the writes that a real loss would have cost.
+/// The exit code is 1 if the drill fails. If this command is killed, the workload moves back by
+/// itself after --timeout and --hold.
 #[derive(Debug, Args)]
 pub(crate) struct Drill {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
-    /// Start the newest copy in this follower of your own, and move nothing. Defaults to the follower with the newest copy.
+    /// Start the newest copy in this follower of your own, and move nothing. Defaults to the
+    /// follower with the newest copy.
     #[arg(long, value_name = "MEMBER", num_args = 0..=1, require_equals = true, conflicts_with_all = ["from", "hold", "resolver"])]
     #[allow(clippy::option_option, reason = "the flag has an optional value")]
     rehearse: Option<Option<String>>,
@@ -155,7 +159,8 @@ fn choose_host(status: &FederatedWorkloadStatus, asked: Option<&str>) -> Result<
     host.ok_or_else(|| format!("it does not run in {}", asked.unwrap_or("any member")))
 }
 
-/// Whether the workload is ready and no move is under way, with `member` among its hosts or without it.
+/// Whether the workload is ready and no move is under way, with `member` among its hosts or without
+/// it.
 fn is_settled(status: &FederatedWorkloadStatus, member: &str, is_host: bool) -> bool {
     let rows = &status.placements;
     holds(status, READY).is_ok()

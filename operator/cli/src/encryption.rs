@@ -1,4 +1,5 @@
-//! Files that only the owner of a key can read, in the format of age (<https://age-encryption.org/v1>).
+//! Files that only the owner of a key can read, in the format of age
+//! (<https://age-encryption.org/v1>).
 
 use std::{
     io::{self, Read as _, Write as _},
@@ -48,7 +49,8 @@ pub(crate) fn encrypt(content: &[u8], recipients: &[Recipient]) -> Result<Vec<u8
     })
 }
 
-/// The content of a file, `-` for standard input, decrypted with a key of the file `identity` if it is encrypted.
+/// The content of a file, `-` for standard input, decrypted with a key of the file `identity` if it
+/// is encrypted.
 pub(crate) fn open(path: &Path, identity: Option<&Path>) -> Result<Vec<u8>, Failure> {
     let content = file::bytes(path)?;
     if !content.starts_with(MAGIC) {

@@ -18,8 +18,9 @@ use crate::{
 
 /// Explain where a workload runs, and why each member is eligible or excluded.
 ///
-/// Queries the leader of the federation. Eligible members are listed first, in scheduling order: preferred members, then members of the
-/// workload's owner, then members with fewer workloads. PRICE is the hourly price of one replica.
+/// Queries the leader of the federation. Eligible members are listed first, in scheduling order:
+/// preferred members, then members of the workload's owner, then members with fewer workloads.
+/// PRICE is the hourly price of one replica.
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     #[command(flatten)]
@@ -64,7 +65,8 @@ fn render(title: &str, explanation: &Explanation, paint: Paint) -> String {
     format!("{headline}\n{survival}\n\n{members}{more}")
 }
 
-/// Its hosts first, then who may host it in the order in which they would be chosen, then the others.
+/// Its hosts first, then who may host it in the order in which they would be chosen, then the
+/// others.
 fn members(explanation: &Explanation) -> Table {
     let mut members: Vec<_> = explanation.members.iter().collect();
     members.sort_by_key(|(name, verdict)| {

@@ -206,7 +206,8 @@ impl Asked {
                 namespace: namespace.clone(),
                 words,
             },
-            // Only a list is asked of the kinds of Hanse before one object is, so a 404 means the kind.
+            // Only a list is asked of the kinds of Hanse before one object is, so a 404 means the
+            // kind.
             (404, ..) if self.verb == "list" => Failure::NotInstalled {
                 resource: self.resource,
             },
@@ -357,7 +358,8 @@ impl Failure {
 }
 
 impl Asked {
-    /// How to grant the right that is missing, together with the others that the same command needs.
+    /// How to grant the right that is missing, together with the others that the same command
+    /// needs.
     fn grant(&self) -> String {
         let Self {
             verb,

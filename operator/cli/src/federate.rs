@@ -25,49 +25,58 @@ use crate::{
     prose::clean,
 };
 
-/// Compute Engine allows six snapshots of a disk in an hour, and the user's own backups need some of them.
+/// Compute Engine allows six snapshots of a disk in an hour, and the user's own backups need some
+/// of them.
 const SNAPSHOT_INTERVAL: &str = "15m";
 
 /// Generate a `FederatedWorkload` for an application that already runs in this cluster.
 ///
-/// Helm or your `GitOps` tool goes on deploying the application here, and the other members follow. An application with volumes becomes a
-/// `Single` whose data is copied. Standard error lists each object that is taken or left out, each obstacle with its remedy, and the
-/// outage and the loss to expect. Without --helm-release and --selector, the application is the whole namespace.
+/// Helm or your `GitOps` tool goes on deploying the application here, and the other members follow.
+/// An application with volumes becomes a `Single` whose data is copied. Standard error lists each
+/// object that is taken or left out, each obstacle with its remedy, and the outage and the loss to
+/// expect. Without --helm-release and --selector, the application is the whole namespace.
 #[derive(Debug, Args)]
 pub(crate) struct Federate {
     /// The name of the workload.
     #[arg(value_parser = dns_label)]
     name: String,
-    /// Take the objects of this Helm release, or of the Argo CD application or the Flux object of this name.
+    /// Take the objects of this Helm release, or of the Argo CD application or the Flux object of
+    /// this name.
     #[arg(long, value_name = "RELEASE")]
     helm_release: Option<String>,
     /// Take the objects with these labels.
     #[arg(short = 'l', long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label)]
     selector: Vec<(String, String)>,
-    /// Leave these objects in this cluster alone. A `DaemonSet` that uses its node's processes, network or files stays without this flag.
+    /// Leave these objects in this cluster alone. A `DaemonSet` that uses its node's processes,
+    /// network or files stays without this flag.
     #[arg(long, value_name = "KIND/NAME", value_delimiter = ',', value_parser = object_name)]
     exclude: Vec<String>,
-    /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
+    /// A host name that follows the application. It leads to the only Ingress, or else to the only
+    /// Service of type `LoadBalancer`.
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
-    /// How long a host that is cut off keeps the application, before it stops and another member takes over: a duration, or Never for a
-    /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
+    /// How long a host that is cut off keeps the application, before it stops and another member
+    /// takes over: a duration, or Never for a failover by hand. The default is 10s for a `Single`,
+    /// and otherwise 0s.
     #[arg(long, value_name = "DURATION", value_parser = patience)]
     failover_after: Option<String>,
-    /// Restart the pods of an application with data once, within their disruption budgets, to give them fences. All volumes are then
-    /// copied at one moment, a `CloudNativePG` database is replicated, and a failover takes seconds. Without this flag, no pod restarts.
+    /// Restart the pods of an application with data once, within their disruption budgets, to give
+    /// them fences. All volumes are then copied at one moment, a `CloudNativePG` database is
+    /// replicated, and a failover takes seconds. Without this flag, no pod restarts.
     #[arg(long)]
     restart: bool,
-    /// The other owners whose clusters may host the application, and read its Secrets and its data. By default only your own clusters may.
+    /// The other owners whose clusters may host the application, and read its Secrets and its data.
+    /// By default only your own clusters may.
     #[arg(long, value_name = "OWNER", value_delimiter = ',', value_parser = dns_label)]
     owners: Vec<String>,
-    /// Make this cluster the source of the existing workload NAME, which it hosts or follows, so that Helm works here. Pods with data
-    /// restart once. The former source becomes a follower.
+    /// Make this cluster the source of the existing workload NAME, which it hosts or follows, so
+    /// that Helm works here. Pods with data restart once. The former source becomes a follower.
     #[arg(long, conflicts_with_all = ["helm_release", "selector", "exclude", "host", "failover_after", "restart", "owners"])]
     take_over: bool,
-    /// Bring the workload NAME back in this cluster, its source, after a mistake. Deleted or replaced objects and Secrets return as they
-    /// were last captured, and lost data returns from another member's copy. It also works after the deletion of the namespace or the
-    /// workload, while a member keeps a copy.
+    /// Bring the workload NAME back in this cluster, its source, after a mistake. Deleted or
+    /// replaced objects and Secrets return as they were last captured, and lost data returns from
+    /// another member's copy. It also works after the deletion of the namespace or the workload,
+    /// while a member keeps a copy.
     #[arg(long, conflicts_with_all = ["helm_release", "selector", "exclude", "host", "failover_after", "restart", "owners", "take_over"])]
     restore: bool,
 }
@@ -187,7 +196,8 @@ pub(crate) async fn run(
     streams.answer_object(&json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "FederatedWorkload", "metadata": metadata, "spec": spec}))
 }
 
-/// The workload's `spec`. A standby finds a missing prerequisite before a failover does, so an application without volumes has one too.
+/// The workload's `spec`. A standby finds a missing prerequisite before a failover does, so an
+/// application without volumes has one too.
 async fn spec_of(
     client: &Client,
     federate: &Federate,
@@ -251,12 +261,14 @@ fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
     Ok(draft)
 }
 
-/// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open, and give way in a full store.
+/// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open,
+/// and give way in a full store.
 pub(crate) fn data_rules(consistency: &str) -> Value {
     json!({"driver": "Volumes", "consistency": consistency, "rejoin": "Automatic", "keep": {"last": 5, "hourly": 3}})
 }
 
-/// Sets `failover.after`. With the default lease of 5 s, the default outlasts a cut of 10 s and the reconnection after it.
+/// Sets `failover.after`. With the default lease of 5 s, the default outlasts a cut of 10 s and the
+/// reconnection after it.
 pub(crate) fn set_patience(spec: &mut Value, asked: Option<&str>) {
     let usual = (spec["placement"]["mode"] == "Single").then_some("10s");
     if let Some(after) = asked.or(usual).filter(|after| *after != "0s") {
@@ -295,7 +307,8 @@ pub(crate) fn entrance(manifests: &[Value]) -> Result<Value, String> {
     }
 }
 
-/// Whether the driver of the claim's storage class has a default class for snapshots, and neither class keeps what Hanse deletes.
+/// Whether the driver of the claim's storage class has a default class for snapshots, and neither
+/// class keeps what Hanse deletes.
 async fn has_snapshots(client: &Client, claim: &Value) -> bool {
     let all = ListParams::default();
     let kind = GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", "VolumeSnapshotClass");

@@ -35,7 +35,8 @@ pub(crate) const INSPECTIONS: &str = "inspections.hanse.dev";
 pub(crate) const MEMBERS: &str = "members.hanse.dev";
 pub(crate) const WORKLOADS: &str = "federatedworkloads.hanse.dev";
 
-/// Whether the federation is known to lack `level`. A user who may edit workloads need not be allowed to read the `Federation`.
+/// Whether the federation is known to lack `level`. A user who may edit workloads need not be
+/// allowed to read the `Federation`.
 pub(crate) async fn is_below(client: &Client, level: Level) -> bool {
     let found = federation(client)
         .await
@@ -121,12 +122,14 @@ pub(crate) fn named<'a>(members: &'a [Member], name: &str) -> Result<&'a Member,
     })
 }
 
-/// Whether it is the member of the cluster that the client is connected to: only the rows of the others are mirrored.
+/// Whether it is the member of the cluster that the client is connected to: only the rows of the
+/// others are mirrored.
 pub(crate) fn is_own(member: &Member) -> bool {
     !member.labels().contains_key(MIRRORED_LABEL)
 }
 
-/// The workloads of this cluster's owner, by namespace and name; those of one namespace if one is given.
+/// The workloads of this cluster's owner, by namespace and name; those of one namespace if one is
+/// given.
 pub(crate) async fn workloads(
     client: &Client,
     namespace: Option<&str>,
@@ -178,8 +181,8 @@ pub(crate) async fn answer<T>(
     }
 }
 
-/// Watches one object until `found` returns something; it is given `None` while the object does not exist. Waits without
-/// limit: the caller sets one.
+/// Watches one object until `found` returns something; it is given `None` while the object does not
+/// exist. Waits without limit: the caller sets one.
 pub(crate) async fn watch<K, T>(
     api: &Api<K>,
     name: &str,
@@ -226,7 +229,8 @@ where
     Ok(answer(asked, api.list(&parameters)).await?.items)
 }
 
-/// Sends a request about a deleted workload in an annotation of the `Federation`, and waits for the ledger's answer.
+/// Sends a request about a deleted workload in an annotation of the `Federation`, and waits for the
+/// ledger's answer.
 pub(crate) async fn request(
     client: &Client,
     annotation: &str,

@@ -1,4 +1,5 @@
-//! `kubectl hanse history`: lists the decisions about a workload, each with its time, its leader and its reason.
+//! `kubectl hanse history`: lists the decisions about a workload, each with its time, its leader
+//! and its reason.
 
 use clap::Args;
 use hanse_core::{inquiry::Answer, state::Decision, workload::Share};
@@ -16,8 +17,8 @@ use crate::{
 
 /// Show the scheduling history of a workload, with the reason for each move.
 ///
-/// The last 16 decisions are stored in the ledger, so they survive a change of leader. Each shows the leader that made it and the time on
-/// that leader's clock.
+/// The last 16 decisions are stored in the ledger, so they survive a change of leader. Each shows
+/// the leader that made it and the time on that leader's clock.
 #[derive(Debug, Args)]
 pub(crate) struct History {
     #[command(flatten)]

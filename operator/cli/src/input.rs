@@ -1,4 +1,5 @@
-//! The objects that `kubectl apply -f` would apply: from files, folders and lists, the later of two with the same name.
+//! The objects that `kubectl apply -f` would apply: from files, folders and lists, the later of two
+//! with the same name.
 
 use std::{
     collections::BTreeMap,
@@ -212,7 +213,8 @@ fn is_list(object: &Value) -> bool {
             .is_some_and(|it| it.is_array() || it.is_null())
 }
 
-/// The items of a list, or else the object itself. The items of a `PodList` may leave out their kind.
+/// The items of a list, or else the object itself. The items of a `PodList` may leave out their
+/// kind.
 fn items(mut list: Value) -> Vec<Value> {
     if !is_list(&list) {
         return vec![list];

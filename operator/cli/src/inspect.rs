@@ -1,4 +1,5 @@
-//! Asks the hosts of a workload through `Inspection` and `Session` objects, and decrypts their responses with a key that never leaves this process.
+//! Asks the hosts of a workload through `Inspection` and `Session` objects, and decrypts their
+//! responses with a key that never leaves this process.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,11 +39,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(300);
 /// Bounds the decompression of another owner's response.
 const MAX_RESPONSE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Each request is three writes to the asker's API server, so a host that always has more lines is read no faster than this.
+/// Each request is three writes to the asker's API server, so a host that always has more lines is
+/// read no faster than this.
 const LEAST_TURN: Duration = Duration::from_millis(100);
 const BYTES_PER_SECOND: u32 = 1024 * 1024;
 
-/// The cursors after a page. A host whose operator is starting omits containers, so their cursors stay while there is room.
+/// The cursors after a page. A host whose operator is starting omits containers, so their cursors
+/// stay while there is room.
 pub(crate) fn advance(
     before: BTreeMap<String, Cursor>,
     page: &LogPage,
@@ -64,7 +67,8 @@ pub(crate) fn advance(
 /// The arguments that select a workload and its hosts.
 #[derive(Debug, Args)]
 pub(crate) struct Selection {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Ask only these members. The default is all hosts of the workload.

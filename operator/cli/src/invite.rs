@@ -4,8 +4,8 @@
 //! create Secret (requested) ──► operator signs ──► Secret (issued | refused) ──► print ──► delete Secret
 //! ```
 //!
-//! An invitation is a credential: it is written to standard output only, and the Secret is deleted however the command
-//! ends.
+//! An invitation is a credential: it is written to standard output only, and the Secret is deleted
+//! however the command ends.
 
 use std::time::Duration;
 
@@ -32,9 +32,9 @@ const SECRETS: &str = "secrets";
 
 /// Create and print an invitation for a cluster or a witness to join the federation.
 ///
-/// Prints only the invitation to standard output, and the install commands to standard error. The request goes to this cluster's operator
-/// through a temporary Secret in its namespace. The invitation can be used once. Only a member of an owner can invite further members of
-/// that owner.
+/// Prints only the invitation to standard output, and the install commands to standard error. The
+/// request goes to this cluster's operator through a temporary Secret in its namespace. The
+/// invitation can be used once. Only a member of an owner can invite further members of that owner.
 #[derive(Debug, Args)]
 #[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Invite {
@@ -44,7 +44,8 @@ pub(crate) struct Invite {
     /// Invite a witness, which is a voter without a cluster. No cluster can use this invitation.
     #[arg(long)]
     witness: bool,
-    /// Print a rescue file: an invitation for your own owner that lasts a year, and replaces this cluster's last rescue file.
+    /// Print a rescue file: an invitation for your own owner that lasts a year, and replaces this
+    /// cluster's last rescue file.
     #[arg(long, conflicts_with_all = ["witness", "expires_after"])]
     rescue: bool,
     /// Validity period of the invitation.
@@ -185,8 +186,9 @@ fn print(invitation: &str, invite: &Invite, streams: &mut Streams<'_>) -> Result
     streams.explain(&explanation(invite))
 }
 
-/// How to join with it. The invitation comes from a file: on a command line it would get into the history of the shell and the list of
-/// processes, and a terminal may cut a line of that length when it is pasted as input.
+/// How to join with it. The invitation comes from a file: on a command line it would get into the
+/// history of the shell and the list of processes, and a terminal may cut a line of that length
+/// when it is pasted as input.
 fn explanation(invite: &Invite) -> String {
     let (owner, good_for) = (&invite.owner, format_duration(invite.expires_after));
     if invite.rescue {

@@ -1,4 +1,5 @@
-//! `kubectl hanse logs`: the logs of a workload's pods in all its hosts. Each host is polled by itself, from cursors that stay here.
+//! `kubectl hanse logs`: the logs of a workload's pods in all its hosts. Each host is polled by
+//! itself, from cursors that stay here.
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
@@ -31,8 +32,8 @@ const HOSTS_EVERY: Duration = Duration::from_secs(2);
 
 /// Print the logs of a workload's pods in all its hosts, also in clusters of other owners.
 ///
-/// Each line begins with [MEMBER/POD/CONTAINER]. The lines of one container are in order. A host that does not answer is named on standard
-/// error, and delays no other host.
+/// Each line begins with [MEMBER/POD/CONTAINER]. The lines of one container are in order. A host
+/// that does not answer is named on standard error, and delays no other host.
 #[derive(Debug, Args)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -172,7 +173,8 @@ impl Printer<'_, '_> {
         }
     }
 
-    /// Polls each host until the user interrupts, or all hosts have refused. A former host is polled while it still has pods.
+    /// Polls each host until the user interrupts, or all hosts have refused. A former host is
+    /// polled while it still has pods.
     async fn follow(
         &self,
         mut hosts: BTreeSet<String>,
@@ -236,7 +238,8 @@ impl Printer<'_, '_> {
         Ok((log, next))
     }
 
-    /// Prints a page and its new problems, and advances the cursors. The inner result says whether more lines are waiting.
+    /// Prints a page and its new problems, and advances the cursors. The inner result says whether
+    /// more lines are waiting.
     fn print(&self, log: &mut HostLog, outcome: Outcome) -> Result<Result<bool, Denial>, Failure> {
         let page = outcome.and_then(|response| match response {
             Response::Logs(page) => Ok(page),

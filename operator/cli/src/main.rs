@@ -22,12 +22,13 @@
 //!           └─► wrap        files ──► FederatedWorkload                              (asks no cluster)
 //! ```
 //!
-//! It sends requests to the API server only, with the rights that its user has there (docs/adr/0008). Standard output
-//! carries only the answer; prompts, explanations and errors go to standard error.
-//! Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, 130 interrupted.
+//! It sends requests to the API server only, with the rights that its user has there
+//! (docs/adr/0008). Standard output carries only the answer; prompts, explanations and errors go to
+//! standard error. Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no
+//! answer in time, 130 interrupted.
 //!
-//! Each command's module has its own arguments; `arguments` puts them together, and nothing but `main` imports it. No
-//! modules import one another in a circle (`operator/tests/imports.rs`).
+//! Each command's module has its own arguments; `arguments` puts them together, and nothing but
+//! `main` imports it. No modules import one another in a circle (`operator/tests/imports.rs`).
 
 use std::process::ExitCode;
 

@@ -146,7 +146,8 @@ fn render(rows: &Vec<Row>, now: Timestamp, paint: Paint) -> String {
     table.render(paint)
 }
 
-/// A member that is cordoned or drained is marked beside its lease, as `kubectl get nodes` marks nodes.
+/// A member that is cordoned or drained is marked beside its lease, as `kubectl get nodes` marks
+/// nodes.
 fn lease(row: &Row) -> Cell {
     let (word, mood) = match row.lease {
         Some(Lease::Held) => ("Held", Mood::Good),

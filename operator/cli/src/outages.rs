@@ -21,11 +21,12 @@ use crate::{
 
 /// Show lost members and the time their workloads took to recover.
 ///
-/// The last 64 outages are stored in the ledger, so they survive a change of leader. Times are measured on the clock of the leader at the
-/// time, from its last contact with the member.
+/// The last 64 outages are stored in the ledger, so they survive a change of leader. Times are
+/// measured on the clock of the leader at the time, from its last contact with the member.
 #[derive(Debug, Args)]
 pub(crate) struct Outages {
-    /// Show the steps of the last planned moves and failovers of your `Single` workloads instead. Only the leader that measured them has them.
+    /// Show the steps of the last planned moves and failovers of your `Single` workloads instead.
+    /// Only the leader that measured them has them.
     #[arg(long)]
     steps: bool,
     /// Output format.

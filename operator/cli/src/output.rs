@@ -46,7 +46,8 @@ impl Progress {
     pub(crate) fn show(&mut self, waits_for: &str, streams: &mut Streams<'_>) {
         let line = format!("waiting: {waits_for}\n");
         if line != self.0 {
-            // Waiting goes on when standard error is closed: the answer is written to standard output.
+            // Waiting goes on when standard error is closed: the answer is written to standard
+            // output.
             drop(streams.explain(&line));
             self.0 = line;
         }

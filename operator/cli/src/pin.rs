@@ -14,8 +14,9 @@ use crate::{
 
 /// Keep a `Single` workload running in its host, whatever happens to Hanse.
 ///
-/// Use it before maintenance of the operators or the network. The workload needs no lease, and fails over only by `kubectl hanse promote`.
-/// Planned moves still work. The command returns when the host and its pods have the pin.
+/// Use it before maintenance of the operators or the network. The workload needs no lease, and
+/// fails over only by `kubectl hanse promote`. Planned moves still work. The command returns when
+/// the host and its pods have the pin.
 #[derive(Debug, Args)]
 pub(crate) struct Pin {
     #[command(flatten)]
@@ -33,7 +34,8 @@ pub(crate) struct Unpin {
 
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// How long to wait for the host's confirmation.

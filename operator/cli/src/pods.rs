@@ -30,7 +30,8 @@ pub(crate) struct Pods {
 
 /// List the Events about a workload's objects and pods in all its hosts.
 ///
-/// Each host shows its newest 100 Events. A host that does not answer is named on standard error, and the exit code is 1.
+/// Each host shows its newest 100 Events. A host that does not answer is named on standard error,
+/// and the exit code is 1.
 #[derive(Debug, Args)]
 pub(crate) struct Events {
     #[command(flatten)]

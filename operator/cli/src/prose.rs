@@ -3,15 +3,16 @@
 use k8s_openapi::jiff::Timestamp;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
-/// Makes text from elsewhere safe to show: it may come from another owner's cluster, and control characters in it could
-/// rewrite what is on the screen.
+/// Makes text from elsewhere safe to show: it may come from another owner's cluster, and control
+/// characters in it could rewrite what is on the screen.
 pub(crate) fn clean(words: &str) -> String {
     let visible = words.chars().map(|c| if c.is_control() { ' ' } else { c });
     let visible: String = visible.filter(|c| !is_direction_control(*c)).collect();
     visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Makes a log line safe to show, and keeps its spaces and tabs. Colour codes are dropped, and other control characters replaced.
+/// Makes a log line safe to show, and keeps its spaces and tabs. Colour codes are dropped, and
+/// other control characters replaced.
 pub(crate) fn clean_line(line: &str) -> String {
     let mut parts = line.trim_end_matches('\r').split("\u{1b}[");
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -33,8 +34,8 @@ fn is_direction_control(c: char) -> bool {
     matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Breaks words into lines of at most `width` characters, the first behind `first`, the others behind as many spaces.
-/// Names such as `acme-eu-1` are not broken at their hyphens.
+/// Breaks words into lines of at most `width` characters, the first behind `first`, the others
+/// behind as many spaces. Names such as `acme-eu-1` are not broken at their hyphens.
 pub(crate) fn wrap(first: &str, words: &str, width: usize) -> String {
     let indent = " ".repeat(first.chars().count());
     let options = Options::new(width)

@@ -4,8 +4,9 @@
 //! create ConfigMap (asked) ──► operator ──► leader ──► ConfigMap (answered) ──► read ──► delete ConfigMap
 //! ```
 //!
-//! Nothing is changed by a question, and the `ConfigMap` is deleted however the command ends. A user who may not create `ConfigMap`s
-//! there asks the questions of the dashboard through an `Inspection`.
+//! Nothing is changed by a question, and the `ConfigMap` is deleted however the command ends. A
+//! user who may not create `ConfigMap`s there asks the questions of the dashboard through an
+//! `Inspection`.
 
 use std::{fmt::Debug, slice, time::Duration};
 
@@ -41,7 +42,8 @@ const UNUSED: &str = "none";
 /// Arguments of a query about a workload.
 #[derive(Debug, Args)]
 pub(crate) struct About {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workload: String,
     /// Output format.
@@ -144,7 +146,8 @@ where
     outcome?
 }
 
-/// The request for `question`. Files of the user may hold Secrets, so they are encrypted to the operator if it has published a key.
+/// The request for `question`. Files of the user may hold Secrets, so they are encrypted to the
+/// operator if it has published a key.
 async fn encrypted(client: &Client, question: &Question) -> Result<ConfigMap, Failure> {
     let mut map = request(question);
     if !has_secrets(question) {
@@ -276,7 +279,8 @@ mod tests {
     use super::*;
     use crate::testing::{self, FakeApi, Reply};
 
-    /// Asks as a user who may not create `ConfigMap`s. The operator gives each `Inspection` this response.
+    /// Asks as a user who may not create `ConfigMap`s. The operator gives each `Inspection` this
+    /// response.
     async fn ask_as_viewer(
         question: &Question,
         response: Option<String>,

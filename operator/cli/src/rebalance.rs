@@ -1,4 +1,5 @@
-//! `kubectl hanse rebalance`: divides a workload among its hosts again, once. The workload's object gets a deadline for the request, and the leader moves the replicas.
+//! `kubectl hanse rebalance`: divides a workload among its hosts again, once. The workload's object
+//! gets a deadline for the request, and the leader moves the replicas.
 
 use std::time::Duration;
 
@@ -21,11 +22,13 @@ use crate::{
 
 /// Rebalance a workload: move replicas to members that have less than their share.
 ///
-/// New replicas are ready before the old replicas are removed, and `placement.movesPerHour` limits the rate. Workloads that must never run
-/// twice do not move: mode Single, a `StatefulSet`, and running jobs.
+/// New replicas are ready before the old replicas are removed, and `placement.movesPerHour` limits
+/// the rate. Workloads that must never run twice do not move: mode Single, a `StatefulSet`, and
+/// running jobs.
 #[derive(Debug, Args)]
 pub(crate) struct Rebalance {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Time window in which replicas may move.

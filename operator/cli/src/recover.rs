@@ -1,4 +1,5 @@
-//! `kubectl hanse recover`: goes on without the voters that are gone for good, by an annotation that the operator carries out.
+//! `kubectl hanse recover`: goes on without the voters that are gone for good, by an annotation
+//! that the operator carries out.
 
 use std::time::Duration;
 
@@ -24,8 +25,9 @@ use crate::{
 
 /// Recover the federation after a majority of voters is permanently lost.
 ///
-/// Run it first against the cluster with the greatest ledger height, with the name of that cluster's member. Then run it against every
-/// other remaining cluster, with the same name. Each owner decides for their own clusters.
+/// Run it first against the cluster with the greatest ledger height, with the name of that
+/// cluster's member. Then run it against every other remaining cluster, with the same name. Each
+/// owner decides for their own clusters.
 ///
 /// Never use it for a temporary outage: the quorum recovers automatically when the voters return.
 #[derive(Debug, Args)]
@@ -158,7 +160,8 @@ mod tests {
         testing::federation(quorum, &["acme-1", "beta-1", "gamma-1"])
     }
 
-    /// An API server that shows this until it is asked to recover, then a quorum in a ledger that went on.
+    /// An API server that shows this until it is asked to recover, then a quorum in a ledger that
+    /// went on.
     fn api(mut shown: Federation) -> FakeApi {
         shown.metadata.resource_version = Some("1".into());
         FakeApi::new(move |method, path| match (method, path) {

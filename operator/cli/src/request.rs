@@ -1,4 +1,5 @@
-//! Sends a request about a workload to this cluster's operator in an annotation, and waits for its result.
+//! Sends a request about a workload to this cluster's operator in an annotation, and waits for its
+//! result.
 
 use std::{fmt, time::Duration};
 
@@ -114,7 +115,8 @@ impl Workload {
             .await
     }
 
-    /// Waits until the operator has removed `annotation`, and `result` finds the request's result or its lapse in the status.
+    /// Waits until the operator has removed `annotation`, and `result` finds the request's result
+    /// or its lapse in the status.
     pub(crate) async fn await_result<T>(
         &self,
         annotation: &str,

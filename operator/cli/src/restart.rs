@@ -21,11 +21,13 @@ use crate::{
 
 /// Restart the pods of a workload, also in clusters of other owners.
 ///
-/// All hosts replace the pods of their Deployments, `StatefulSets` and `DaemonSets` by a rolling update. With POD, one host deletes that
-/// pod. The command returns when the ledger has the request, and the workload needs no `spec.rollout`.
+/// All hosts replace the pods of their Deployments, `StatefulSets` and `DaemonSets` by a rolling
+/// update. With POD, one host deletes that pod. The command returns when the ledger has the
+/// request, and the workload needs no `spec.rollout`.
 #[derive(Debug, Args)]
 pub(crate) struct Restart {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Only this pod.

@@ -10,8 +10,9 @@ use crate::{container::Container, encryption, failure::Failure, file, output::St
 
 /// Restore the ledger from a backup when no voter has a replica left.
 ///
-/// Run it against one cluster that was a member at the time of the backup, then run `kubectl hanse recover` there and in every other
-/// cluster. An operator that has a replica refuses the restore, because every replica is newer than any backup.
+/// Run it against one cluster that was a member at the time of the backup, then run
+/// `kubectl hanse recover` there and in every other cluster. An operator that has a replica refuses
+/// the restore, because every replica is newer than any backup.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
     /// The backup file; `-` for standard input.

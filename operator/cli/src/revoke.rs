@@ -1,4 +1,5 @@
-//! `kubectl hanse revoke`: removes a member from the federation, by an annotation that the operator turns into a command.
+//! `kubectl hanse revoke`: removes a member from the federation, by an annotation that the operator
+//! turns into a command.
 
 use std::time::Duration;
 
@@ -26,8 +27,9 @@ use crate::{
 
 /// Revoke a member permanently: its name and key cannot be reused.
 ///
-/// A member can be revoked by a member of the same owner or by the member that invited it. Revoking another owner's voter requires `kubectl
-/// hanse expel`, unless this owner has a majority of the voters. The member's replicas move to other members.
+/// A member can be revoked by a member of the same owner or by the member that invited it. Revoking
+/// another owner's voter requires `kubectl hanse expel`, unless this owner has a majority of the
+/// voters. The member's replicas move to other members.
 #[derive(Debug, Args)]
 pub(crate) struct Revoke {
     /// Name of the member.
@@ -41,7 +43,8 @@ pub(crate) struct Revoke {
     timeout: Duration,
 }
 
-/// Asks for confirmation, asks the operator, and waits until the federation has agreed. `namespace` is the operator's.
+/// Asks for confirmation, asks the operator, and waits until the federation has agreed. `namespace`
+/// is the operator's.
 pub(crate) async fn run(
     client: Client,
     namespace: &str,
@@ -111,7 +114,8 @@ async fn request(api: &Api<Member>, name: &str, value: Option<&str>) -> Result<(
         .map(drop)
 }
 
-/// Withdraws a request that was rejected earlier, so that its rejection is not taken for the answer to the next request.
+/// Withdraws a request that was rejected earlier, so that its rejection is not taken for the answer
+/// to the next request.
 async fn clear_rejection(api: &Api<Member>, revoke: &Revoke) -> Result<(), Failure> {
     request(api, &revoke.member, None).await?;
     let cleared =
@@ -130,7 +134,8 @@ async fn clear_rejection(api: &Api<Member>, revoke: &Revoke) -> Result<(), Failu
 /// Waits until the member's lease says that it is revoked, or the ledger rejects that.
 async fn agreement(api: &Api<Member>, namespace: &str, revoke: &Revoke) -> Result<(), Failure> {
     let decided = |member: Option<Member>| {
-        // No operator deletes a row. If somebody else does, the request is gone with it, and there is nothing to wait for.
+        // No operator deletes a row. If somebody else does, the request is gone with it, and there
+        // is nothing to wait for.
         if member.is_none() || is_revoked(member.as_ref()) {
             return Some(Ok(()));
         }
@@ -141,7 +146,8 @@ async fn agreement(api: &Api<Member>, namespace: &str, revoke: &Revoke) -> Resul
     let Err(reason) = watched.map_err(|_| unresolved(namespace, revoke))?? else {
         return Ok(());
     };
-    // The operator would repeat the request, and revoke the member whenever the ledger comes to allow it.
+    // The operator would repeat the request, and revoke the member whenever the ledger comes to
+    // allow it.
     request(api, &revoke.member, None).await?;
     Err(Failure::Rejected {
         reason,

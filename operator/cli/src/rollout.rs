@@ -1,4 +1,5 @@
-//! `kubectl hanse rollout`: follows and steers the staged rollout of a workload with `spec.rollout`.
+//! `kubectl hanse rollout`: follows and steers the staged rollout of a workload with
+//! `spec.rollout`.
 
 mod history;
 mod status;
@@ -47,7 +48,8 @@ enum Action {
     Undo {
         #[command(flatten)]
         target: Target,
-        /// A revision from `rollout history`. The default is the stable revision during a rollout, and else its predecessor.
+        /// A revision from `rollout history`. The default is the stable revision during a rollout,
+        /// and else its predecessor.
         #[arg(long, value_name = "NUMBER")]
         to_revision: Option<u32>,
     },

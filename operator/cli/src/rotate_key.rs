@@ -20,7 +20,8 @@ use crate::{
 
 /// Rotate the key of this cluster's member.
 ///
-/// The member keeps its name, lease and vote, and no pod restarts. The old key is no longer authorized.
+/// The member keeps its name, lease and vote, and no pod restarts. The old key is no longer
+/// authorized.
 #[derive(Debug, Args)]
 pub(crate) struct RotateKey {
     /// Timeout for the federation to accept the new key.

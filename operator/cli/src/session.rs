@@ -1,4 +1,5 @@
-//! `kubectl hanse exec` and `port-forward`. Both run `kubectl` itself against a port of this machine, which leads to the pod's host.
+//! `kubectl hanse exec` and `port-forward`. Both run `kubectl` itself against a port of this
+//! machine, which leads to the pod's host.
 
 use std::{io, net::Ipv4Addr, path::Path, process::ExitStatus};
 
@@ -35,14 +36,15 @@ const MAX_CONNECTIONS: usize = 8;
 struct Target {
     #[command(flatten)]
     selection: Selection,
-    /// A pod of `kubectl hanse pods`, or deploy/NAME, sts/NAME or svc/NAME for the first running pod of that object.
+    /// A pod of `kubectl hanse pods`, or deploy/NAME, sts/NAME or svc/NAME for the first running
+    /// pod of that object.
     pod: String,
 }
 
 /// Run a command in a pod of a workload, in any host.
 ///
-/// The host needs the chart value `rbac.exec`, and another owner's host also `visibility: Exec` in your grant. The exit code is that of the
-/// command.
+/// The host needs the chart value `rbac.exec`, and another owner's host also `visibility: Exec` in
+/// your grant. The exit code is that of the command.
 #[derive(Debug, Args)]
 pub(crate) struct Exec {
     #[command(flatten)]
@@ -66,7 +68,8 @@ pub(crate) struct Exec {
 
 /// Forward ports of this machine to a pod of a workload, in any host.
 ///
-/// The host needs the chart value `rbac.exec`, and another owner's host also `visibility: Exec` in your grant.
+/// The host needs the chart value `rbac.exec`, and another owner's host also `visibility: Exec` in
+/// your grant.
 #[derive(Debug, Args)]
 pub(crate) struct PortForward {
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `kubectl hanse simulate`: shows the placements that would follow if members were lost or added, or if workloads changed.
+//! `kubectl hanse simulate`: shows the placements that would follow if members were lost or added,
+//! or if workloads changed.
 
 use std::path::PathBuf;
 
@@ -29,16 +30,18 @@ const WIDTH: usize = 100;
 
 /// Simulate a failure or a change, without modifying anything.
 ///
-/// The leader runs the scheduler on a copy of the current state. The output lists the workloads of this cluster's owner that would move,
-/// stop, or change in survivability or price. PRICE is hourly, and shown only if all hosts of the workload have prices.
+/// The leader runs the scheduler on a copy of the current state. The output lists the workloads of
+/// this cluster's owner that would move, stop, or change in survivability or price. PRICE is
+/// hourly, and shown only if all hosts of the workload have prices.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("what").args(["lose", "add", "change"]).required(true).multiple(true))]
 pub(crate) struct Simulate {
-    /// Failure domains to lose at the same time: `member`, `region`, `provider` or `owner`, with one or more names. For example
-    /// `owner=acme` or `member=bergen,riga`.
+    /// Failure domains to lose at the same time: `member`, `region`, `provider` or `owner`, with
+    /// one or more names. For example `owner=acme` or `member=bergen,riga`.
     #[arg(long, value_name = "KIND=NAME[,NAME]", value_parser = loss)]
     lose: Vec<Losses>,
-    /// File with a `Member` to add, and its `HostingPolicy`. Its owner is `status.owner`, or else the owner of this cluster.
+    /// File with a `Member` to add, and its `HostingPolicy`. Its owner is `status.owner`, or else
+    /// the owner of this cluster.
     #[arg(long, value_name = "FILE")]
     add: Vec<PathBuf>,
     /// File with `FederatedWorkload`s to apply in the simulation.

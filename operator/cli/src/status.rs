@@ -1,4 +1,5 @@
-//! `kubectl hanse status`: whether the federation is safe, where workloads run, and why they do not.
+//! `kubectl hanse status`: whether the federation is safe, where workloads run, and why they do
+//! not.
 
 use std::time::Duration;
 
@@ -33,16 +34,17 @@ const EXIT_CODES: &str = "Exit codes: 1 if the answer is FAILING, 124 if --wait 
 
 /// Show the health of the federation: its quorum, members and workloads.
 ///
-/// The output begins with SAFE, AT RISK (all workloads run, but one more loss would stop some; or an edit or a move is under way) or FAILING (a workload does not run, or no
-/// decisions can be made), followed by the reasons.
+/// The output begins with SAFE, AT RISK (all workloads run, but one more loss would stop some; or
+/// an edit or a move is under way) or FAILING (a workload does not run, or no decisions can be
+/// made), followed by the reasons.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Status {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
-    /// Wait until nothing is FAILING and every workload shown has all its replicas ready. A finding that is
-    /// AT RISK does not prolong the wait.
+    /// Wait until nothing is FAILING and every workload shown has all its replicas ready. A finding
+    /// that is AT RISK does not prolong the wait.
     #[arg(long)]
     wait: bool,
     /// Timeout for the wait.
@@ -56,7 +58,8 @@ pub(crate) struct Status {
     timeout: Duration,
 }
 
-/// Reads the objects, judges them and writes the answer. A FAILING answer is a failure of the command, too.
+/// Reads the objects, judges them and writes the answer. A FAILING answer is a failure of the
+/// command, too.
 pub(crate) async fn run(
     client: Client,
     namespace: Option<&str>,
@@ -122,7 +125,8 @@ pub(crate) fn without_workloads(
     Report::of(objects, now)
 }
 
-/// Writes the report. A reader that closes the pipe early, as `head` does, has no effect on the exit code.
+/// Writes the report. A reader that closes the pipe early, as `head` does, has no effect on the
+/// exit code.
 fn print(report: &Report, format: Format, streams: &mut Streams<'_>) -> Result<(), Failure> {
     let printed = streams.answer(report, format, |report, paint| {
         screen::render(report, Timestamp::now(), paint)

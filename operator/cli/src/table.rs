@@ -1,7 +1,9 @@
-//! Columns as `kubectl` prints them: headers in capitals, three spaces between columns, and no trailing spaces.
+//! Columns as `kubectl` prints them: headers in capitals, three spaces between columns, and no
+//! trailing spaces.
 //!
-//! Written by hand and not with a crate such as `comfy-table`: between its rows a table may have whole lines of
-//! explanation, which such crates would fit into a column, and they fill lines up with spaces to the last column.
+//! Written by hand and not with a crate such as `comfy-table`: between its rows a table may have
+//! whole lines of explanation, which such crates would fit into a column, and they fill lines up
+//! with spaces to the last column.
 
 /// Whether the terminal gets colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -24,7 +24,8 @@ use crate::{
 
 /// Show what guests used in the members that have prices.
 ///
-/// The tenant and the host get the same rows. A host reports each hour, and when a guest comes or goes.
+/// The tenant and the host get the same rows. A host reports each hour, and when a guest comes or
+/// goes.
 #[derive(Debug, Args)]
 pub(crate) struct Usage {
     /// The month in UTC, such as 2026-11. Defaults to this month.

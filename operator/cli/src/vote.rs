@@ -1,4 +1,5 @@
-//! `kubectl hanse endorse`, `expel` and `readmit`: casts the vote of this cluster's owner, by an annotation on the `Federation`.
+//! `kubectl hanse endorse`, `expel` and `readmit`: casts the vote of this cluster's owner, by an
+//! annotation on the `Federation`.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ use crate::{
 
 /// Vote to let a new owner vote and host Secrets.
 ///
-/// Requires a majority of the owners that have a voter. An invitation counts as the vote of its sponsor.
+/// Requires a majority of the owners that have a voter. An invitation counts as the vote of its
+/// sponsor.
 #[derive(Debug, Args)]
 pub(crate) struct Endorse {
     #[command(flatten)]
@@ -33,7 +35,8 @@ pub(crate) struct Endorse {
 
 /// Vote to revoke all members of an owner.
 ///
-/// Requires a majority of the owners that have a voter. Works even while that owner's member is the leader.
+/// Requires a majority of the owners that have a voter. Works even while that owner's member is the
+/// leader.
 #[derive(Debug, Args)]
 pub(crate) struct Expel {
     #[command(flatten)]
@@ -52,7 +55,8 @@ pub(crate) struct Readmit {
     #[command(flatten)]
     vote: Vote,
 
-    /// The member that will invite. Defaults to the sponsor of the pending request, or else to this member.
+    /// The member that will invite. Defaults to the sponsor of the pending request, or else to this
+    /// member.
     #[arg(long, value_name = "MEMBER", value_parser = dns_label)]
     sponsor: Option<String>,
 
@@ -255,7 +259,8 @@ impl<'a> Ballot<'a> {
         })
     }
 
-    /// `None` until the vote is counted. The operator removes the annotation only after the status shows the vote.
+    /// `None` until the vote is counted. The operator removes the annotation only after the status
+    /// shows the vote.
     fn outcome(
         &self,
         federation: &Federation,

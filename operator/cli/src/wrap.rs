@@ -1,8 +1,9 @@
 //! `kubectl hanse wrap`: plain objects become a `FederatedWorkload`, or a bundle of them.
 //!
-//! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`hanse_core::exported`] leaves out the parts that
-//! belong to that cluster, [`hooks`] translates Helm's hooks, [`bundle`] splits a large chart, and [`stateful`] finds the tier with
-//! volumes. Each change is noted on standard error.
+//! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster.
+//! [`hanse_core::exported`] leaves out the parts that belong to that cluster, [`hooks`] translates
+//! Helm's hooks, [`bundle`] splits a large chart, and [`stateful`] finds the tier with volumes.
+//! Each change is noted on standard error.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -60,43 +61,52 @@ const MONITORS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
 
 /// Generate a `FederatedWorkload` from plain manifests.
 ///
-/// Reads the output of kustomize, `helm template` or `kubectl get -o yaml`, and prints a workload for `kubectl apply`. Omissions and
-/// rewrites are reported on standard error. No cluster is contacted. A chart that is too large for one workload, or spans several
-/// namespaces, becomes several workloads that run and are deleted together.
+/// Reads the output of kustomize, `helm template` or `kubectl get -o yaml`, and prints a workload
+/// for `kubectl apply`. Omissions and rewrites are reported on standard error. No cluster is
+/// contacted. A chart that is too large for one workload, or spans several namespaces, becomes
+/// several workloads that run and are deleted together.
 #[derive(Debug, Args)]
 #[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Wrap {
     /// The name of the workload.
     name: String,
-    /// File or directory with manifests; `-` for standard input. Can be repeated; inputs are concatenated in order.
+    /// File or directory with manifests; `-` for standard input. Can be repeated; inputs are
+    /// concatenated in order.
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     filename: Vec<PathBuf>,
-    /// How replicas are spread over members: Divided among them, Duplicated in each, or a Single copy in one at a time.
+    /// How replicas are spread over members: Divided among them, Duplicated in each, or a Single
+    /// copy in one at a time.
     #[arg(long, default_value = "Divided", value_parser = mode)]
     mode: Mode,
     /// Process directories recursively.
     #[arg(short = 'R', long)]
     recursive: bool,
-    /// A service mesh connects the members, so replicas need not run beside the Services that they use.
+    /// A service mesh connects the members, so replicas need not run beside the Services that they
+    /// use.
     #[arg(long)]
     mesh: bool,
-    /// The other owners that may host it and read its Secrets, separated by commas; `*` for any, and `--owners=` for none.
+    /// The other owners that may host it and read its Secrets, separated by commas; `*` for any,
+    /// and `--owners=` for none.
     #[arg(long, value_parser = owners)]
     owners: Option<BTreeSet<String>>,
     /// The jurisdictions that it must stay in, separated by commas, such as `EU,CH`.
     #[arg(long, value_name = "PLACES", value_parser = domicile)]
     domicile: Option<BTreeSet<String>>,
-    /// Later edits reach the hosts in stages, and a failed edit is rolled back. The objects must fit one workload.
+    /// Later edits reach the hosts in stages, and a failed edit is rolled back. The objects must
+    /// fit one workload.
     #[arg(long)]
     rollout: bool,
-    /// Copy the volumes to another member. The objects with volumes become the `Single` NAME, and the other objects NAME-stateless.
+    /// Copy the volumes to another member. The objects with volumes become the `Single` NAME, and
+    /// the other objects NAME-stateless.
     #[arg(long)]
     data: bool,
-    /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
+    /// A host name that follows the application. It leads to the only Ingress, or else to the only
+    /// Service of type `LoadBalancer`.
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
-    /// How long a host that is cut off keeps the application, before it stops and another member takes over: a duration, or Never for a
-    /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
+    /// How long a host that is cut off keeps the application, before it stops and another member
+    /// takes over: a duration, or Never for a failover by hand. The default is 10s for a `Single`,
+    /// and otherwise 0s.
     #[arg(long, value_name = "DURATION", value_parser = patience)]
     failover_after: Option<String>,
 }
@@ -287,8 +297,9 @@ fn bundled(chart: &Chart<'_>, input: &mut Input, wrap: &Wrap) -> Result<Vec<Valu
     Ok(workloads)
 }
 
-/// The workloads of a chart whose volumes are copied, and the plain objects that they refer to. The stateful tier has the chart's name, so
-/// that its claims stay in their workload when `--data` is added later.
+/// The workloads of a chart whose volumes are copied, and the plain objects that they refer to. The
+/// stateful tier has the chart's name, so that its claims stay in their workload when `--data` is
+/// added later.
 fn tiered(
     chart: &Chart<'_>,
     input: &mut Input,
@@ -392,7 +403,8 @@ fn rewrite(located: &mut Located, mesh: bool) -> Result<Vec<String>, String> {
     Ok(changes)
 }
 
-/// The namespace that most objects with pods name, or else most objects; `None` leaves the choice to kubectl.
+/// The namespace that most objects with pods name, or else most objects; `None` leaves the choice
+/// to kubectl.
 fn commonest_namespace(objects: &[Located]) -> Option<String> {
     let mut weights: BTreeMap<&str, usize> = BTreeMap::new();
     for located in objects

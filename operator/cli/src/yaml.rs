@@ -1,7 +1,9 @@
-//! Reads and writes YAML as kubectl does. Unquoted scalars follow YAML 1.1: `0644` is a number and `yes` is true.
+//! Reads and writes YAML as kubectl does. Unquoted scalars follow YAML 1.1: `0644` is a number and
+//! `yes` is true.
 //!
-//! A reader of YAML 1.2 would make other objects of the same file. So files are read by the rules of the library that kubectl uses
-//! (<https://github.com/kubernetes-sigs/yaml>), and the written YAML means the same in both versions.
+//! A reader of YAML 1.2 would make other objects of the same file. So files are read by the rules
+//! of the library that kubectl uses (<https://github.com/kubernetes-sigs/yaml>), and the written
+//! YAML means the same in both versions.
 
 use serde_json::Value;
 
@@ -41,7 +43,8 @@ fn place(mark: &str, number: usize) -> String {
     format!("{mark}{number}-")
 }
 
-/// The line breaks that only YAML 1.1 knows: between quotes the one that reads it would make spaces of them.
+/// The line breaks that only YAML 1.1 knows: between quotes the one that reads it would make spaces
+/// of them.
 const OLD_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
 
 /// A text as JSON, which is YAML.
@@ -53,7 +56,8 @@ fn in_quotes(text: &str) -> String {
     })
 }
 
-/// `value` with a mark for each text that would be no text without quotes. The serializer knows only YAML 1.2.
+/// `value` with a mark for each text that would be no text without quotes. The serializer knows
+/// only YAML 1.2.
 fn marked<'v>(value: &'v Value, mark: &str, quoted: &mut Vec<&'v str>) -> Value {
     let text = |text: &'v str, quoted: &mut Vec<&'v str>| {
         let is_plain = text != "<<" && !text.contains(OLD_BREAKS);

@@ -1,5 +1,5 @@
-//! What the chart repeats from elsewhere is the same there. Whether it renders and installs is tried against real API
-//! servers by the end-to-end tests.
+//! What the chart repeats from elsewhere is the same there. Whether it renders and installs is
+//! tried against real API servers by the end-to-end tests.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,8 @@ use std::{
 
 use serde_json::Value;
 
-/// Set to anything, the test writes the files instead of comparing them: the same as for `crds/manifests`.
+/// Set to anything, the test writes the files instead of comparing them: the same as for
+/// `crds/manifests`.
 const UPDATE: &str = "UPDATE_MANIFESTS";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;

@@ -1,6 +1,7 @@
 //! Every decision of Hanse, as functions from values to values.
 //!
-//! Absent on purpose: IO, clocks, randomness, tasks, Kubernetes clients, the consensus engine. Time is a value passed in.
+//! Absent on purpose: IO, clocks, randomness, tasks, Kubernetes clients, the consensus engine. Time
+//! is a value passed in.
 //!
 //! Each folder is a layer, and imports only from the layers above it in this table:
 //!

@@ -1,6 +1,7 @@
 //! The planner: the number of replicas of each workload on each member.
 //!
-//! A *share* is a count of replicas for each object. A *placement* is a member's share in the ledger. A *row* of a plan changes a placement.
+//! A *share* is a count of replicas for each object. A *placement* is a member's share in the
+//! ledger. A *row* of a plan changes a placement.
 //!
 //! Each part answers one question, and imports only from the parts above it:
 //!
@@ -17,8 +18,9 @@
 //! | `answer` | Why is a workload placed like this, and where would it run after a change? |
 //! | `proposed` | When does the leader propose a rejected decision again? |
 //!
-//! Guarantees: the same inputs give the same plan. A state that matches its plan gives an empty plan. A replica moves only if it must,
-//! and never to an excluded member. If no member can take a workload, its placements stay, and its [`Diagnosis`] says why.
+//! Guarantees: the same inputs give the same plan. A state that matches its plan gives an empty
+//! plan. A replica moves only if it must, and never to an excluded member. If no member can take a
+//! workload, its placements stay, and its [`Diagnosis`] says why.
 
 mod answer;
 mod context;

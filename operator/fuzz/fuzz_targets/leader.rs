@@ -1,5 +1,6 @@
-//! Whatever members say on their streams, the leader does not panic, and each has the slice that the leader believes it has. The input is a
-//! list of pairs: the number of a member, and what it says.
+//! Whatever members say on their streams, the leader does not panic, and each has the slice that
+//! the leader believes it has. The input is a list of pairs: the number of a member, and what it
+//! says.
 
 #![no_main]
 

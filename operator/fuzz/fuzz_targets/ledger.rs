@@ -1,5 +1,5 @@
-//! Whatever members sign, one after the other, no voter panics and the rules hold. The input is a list of pairs: the number of a member, and a
-//! command.
+//! Whatever members sign, one after the other, no voter panics and the rules hold. The input is a
+//! list of pairs: the number of a member, and a command.
 
 #![no_main]
 

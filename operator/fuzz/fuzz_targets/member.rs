@@ -1,5 +1,6 @@
-//! Whatever a leader says on the stream of a member, the member refuses it or can go on with it. The input is a list of updates of its slice,
-//! of proofs, and of answers to who vouches for an owner.
+//! Whatever a leader says on the stream of a member, the member refuses it or can go on with it.
+//! The input is a list of updates of its slice, of proofs, and of answers to who vouches for an
+//! owner.
 
 #![no_main]
 

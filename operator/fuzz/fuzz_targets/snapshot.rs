@@ -1,4 +1,5 @@
-//! Whatever a snapshot of the ledger contains, it is refused, or read, written again as the same, and planned for.
+//! Whatever a snapshot of the ledger contains, it is refused, or read, written again as the same,
+//! and planned for.
 
 #![no_main]
 

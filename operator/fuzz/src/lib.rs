@@ -1,4 +1,5 @@
-//! What the targets share: a federation to write into, and changes to JSON after which it is still JSON.
+//! What the targets share: a federation to write into, and changes to JSON after which it is still
+//! JSON.
 
 #![forbid(unsafe_code)]
 
@@ -176,7 +177,8 @@ fn newcomer(name: &str, owner: &str, number: u8) -> Newcomer {
     }
 }
 
-/// Changes some places of the JSON in the first `size` bytes of `data`, and returns the new size. `None` if it is no JSON, or grew too large.
+/// Changes some places of the JSON in the first `size` bytes of `data`, and returns the new size.
+/// `None` if it is no JSON, or grew too large.
 pub fn mutate(data: &mut [u8], size: usize, seed: u32) -> Option<usize> {
     let mut value: Value = serde_json::from_slice(&data[..size]).ok()?;
     let mut random = fastrand::Rng::with_seed(seed.into());

@@ -10,11 +10,12 @@
 //! | [`usage`] | meters the guests: `ReportUsage` |
 //! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
-//! Each module compares the API server's objects with the ledger and proposes the difference; no module queues events.
-//! They share [`convert`] for the types of the CRDs and [`level`] for the federation's level.
+//! Each module compares the API server's objects with the ledger and proposes the difference; no
+//! module queues events. They share [`convert`] for the types of the CRDs and [`level`] for the
+//! federation's level.
 //!
-//! These modules write no status, except the status of rules and quotas. `report` writes the status of a workload; it receives the problems of objects through
-//! [`problems`].
+//! These modules write no status, except the status of rules and quotas. `report` writes the status
+//! of a workload; it receives the problems of objects through [`problems`].
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -69,8 +70,8 @@ pub use self::{TermsSender as TermsKept, problems::Problem as Fault};
 #[doc(hidden)]
 pub type Faults = Problems<WorkloadKey>;
 
-/// The pause before a rejected, unchanged command is proposed again. Each rejection is an entry of the log too, but its reason, such as
-/// a full table, may go away.
+/// The pause before a rejected, unchanged command is proposed again. Each rejection is an entry of
+/// the log too, but its reason, such as a full table, may go away.
 const PROPOSE_AGAIN: Duration = Duration::from_mins(1);
 
 /// The findings about all observed objects: their problems, and their state in the ledger.

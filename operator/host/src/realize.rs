@@ -8,7 +8,9 @@
 //!    removals only by a row of the slice: remove ─► confirm
 //! ```
 //!
-//! The input of each step is a type that only the previous step produces, so no step can be skipped. Start reading at [`round`]. Each job has a struct with the stores and the jobs that it calls, and imports only the modules above it in this table.
+//! The input of each step is a type that only the previous step produces, so no step can be
+//! skipped. Start reading at [`round`]. Each job has a struct with the stores and the jobs that it
+//! calls, and imports only the modules above it in this table.
 //!
 //! | module | job |
 //! |---|---|
@@ -37,7 +39,14 @@
 //! | [`follow`] | queues workloads for a round |
 //! | [`mod@run`] | connects the jobs |
 //!
-//! Guarantees. Nothing is applied or removed before this process has received its first slice and has read this cluster's own terms (its grants and attributes). An epoch lower than the last applied epoch is refused. An object is deleted only if the inventory names it as applied here for this workload, and only because of a committed removal or because a newer specification no longer contains it; a Namespace or a CRD only if no object of others would be deleted with it. A placement that is only missing from the slice stays. Only a guest whose notice period has expired is removed without a decision of the ledger. A `Single` workload is stopped when this member's lease and its permit have ended, by a timer that needs no other member.
+//! Guarantees. Nothing is applied or removed before this process has received its first slice and
+//! has read this cluster's own terms (its grants and attributes). An epoch lower than the last
+//! applied epoch is refused. An object is deleted only if the inventory names it as applied here
+//! for this workload, and only because of a committed removal or because a newer specification no
+//! longer contains it; a Namespace or a CRD only if no object of others would be deleted with it. A
+//! placement that is only missing from the slice stays. Only a guest whose notice period has
+//! expired is removed without a decision of the ledger. A `Single` workload is stopped when this
+//! member's lease and its permit have ended, by a timer that needs no other member.
 
 mod acme;
 mod apply;

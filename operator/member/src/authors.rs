@@ -1,4 +1,5 @@
-//! The keys that may sign for an owner. The leader names the author of a workload, and this member asks for proof.
+//! The keys that may sign for an owner. The leader names the author of a workload, and this member
+//! asks for proof.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,7 +19,8 @@ use crate::{
     uplink::{Uncertified, Uplink},
 };
 
-/// For how long a certificate of a key covers new commands. A leader can hide a revocation or a rotation for no longer.
+/// For how long a certificate of a key covers new commands. A leader can hide a revocation or a
+/// rotation for no longer.
 const KEY_CERTIFIED_FOR: Duration = Duration::from_secs(5);
 
 /// The last command of a workload that this member accepted.
@@ -26,7 +28,8 @@ const KEY_CERTIFIED_FOR: Duration = Duration::from_secs(5);
 struct Accepted {
     issuer: PublicKey,
     signature: Signature,
-    /// Whether most voters certified the command itself as the current version, and not only its key.
+    /// Whether most voters certified the command itself as the current version, and not only its
+    /// key.
     was_current: bool,
 }
 
@@ -42,7 +45,8 @@ pub struct Authors {
 }
 
 impl Authors {
-    /// Starts with the authors in `membership`. The proof for a new author is requested through `uplink`.
+    /// Starts with the authors in `membership`. The proof for a new author is requested through
+    /// `uplink`.
     #[must_use]
     pub fn new(membership: KeptMembership, uplink: Uplink) -> Self {
         Self {
@@ -59,10 +63,11 @@ impl Authors {
         self.note(|membership| membership.meet(slice));
     }
 
-    /// Whether `proof`, which `home` signed, speaks for the owner of `workload`. `None` if no quorum answers now.
+    /// Whether `proof`, which `home` signed, speaks for the owner of `workload`. `None` if no
+    /// quorum answers now.
     ///
-    /// A retired key may be stolen, and its thief can give a command any number. So its command counts only while most voters have
-    /// exactly that command as the workload's current version.
+    /// A retired key may be stolen, and its thief can give a command any number. So its command
+    /// counts only while most voters have exactly that command as the workload's current version.
     pub async fn accept(
         &self,
         slice: &Slice,
@@ -89,7 +94,8 @@ impl Authors {
             Ok(()) if self.accepted(workload, proof).is_none() => {
                 self.keep(slice, workload, proof, false);
             }
-            // The list of members is the leader's word, so a key that it shows as current may be retired too.
+            // The list of members is the leader's word, so a key that it shows as current may be
+            // retired too.
             Err(Uncertified::Refused) => {
                 certified = self.certify_command(slice, workload, proof).await;
             }
@@ -121,8 +127,8 @@ impl Authors {
         Ok(())
     }
 
-    /// Checks with most voters that `proof` is the current version of `workload`, unless they confirmed that after this member last
-    /// accepted another version.
+    /// Checks with most voters that `proof` is the current version of `workload`, unless they
+    /// confirmed that after this member last accepted another version.
     #[doc(hidden)]
     pub async fn certify_command(
         &self,
@@ -145,7 +151,8 @@ impl Authors {
         Ok(())
     }
 
-    /// Forgets the certificate of a workload that leaves this member. The leader could send that version again after the next edit.
+    /// Forgets the certificate of a workload that leaves this member. The leader could send that
+    /// version again after the next edit.
     #[doc(hidden)]
     pub fn forget(&self, workload: &WorkloadKey) {
         self.accepted.lock().remove(workload);
@@ -177,8 +184,8 @@ impl Authors {
         accepted.insert(workload.clone(), known);
     }
 
-    /// Whether `author`, who signed with the key `signer`, speaks for `owner`. For one that this member does not know, it asks the leader who
-    /// vouches. `None` if that has no answer now.
+    /// Whether `author`, who signed with the key `signer`, speaks for `owner`. For one that this
+    /// member does not know, it asks the leader who vouches. `None` if that has no answer now.
     pub async fn know(
         &self,
         slice: &Slice,

@@ -1,16 +1,21 @@
 //! The cluster in which this operator runs: the parts that all users of its API server share.
 //!
-//! - [`access`]: the client, this member's name and owner, the clock and the source of randomness ([`Cluster`]).
+//! - [`access`]: the client, this member's name and owner, the clock and the source of randomness
+//!   ([`Cluster`]).
 //! - [`call`]: one call to the API server, which ends within [`CALL_TIMEOUT`].
-//! - [`error`], [`status`]: the meaning of a response: whether a retry can succeed, and the reason in one line ([`CallError`]).
-//! - [`client`]: timeouts, and the pause after a 429. [`events`]: Events within the limits of Kubernetes. [`restart`]: watches that panic.
+//! - [`error`], [`status`]: the meaning of a response: whether a retry can succeed, and the reason
+//!   in one line ([`CallError`]).
+//! - [`client`]: timeouts, and the pause after a 429. [`events`]: Events within the limits of
+//!   Kubernetes. [`restart`]: watches that panic.
 //! - [`failures`]: logs a repeated failure only once.
 //! - [`answers`]: the time of the API server's last response.
 //! - [`active`]: whether this operator acts, or another operator of the same member.
 //! - [`changes`]: signals that objects of a kind have changed.
-//! - [`agenda`]: a work queue by key. [`backlog`]: the length of that queue, so that writes of statuses do not delay its work.
+//! - [`agenda`]: a work queue by key. [`backlog`]: the length of that queue, so that writes of
+//!   statuses do not delay its work.
 //! - [`terms`]: the grants and attributes by which this cluster hosts.
-//! - [`watched`], [`local`]: the objects of one kind, and Hanse's own kinds, each kept up to date by one watch.
+//! - [`watched`], [`local`]: the objects of one kind, and Hanse's own kinds, each kept up to date
+//!   by one watch.
 
 mod access;
 mod active;

@@ -1,8 +1,9 @@
-//! The environment of an operator: network, disk, clocks, randomness and its cluster's API server, in one struct.
+//! The environment of an operator: network, disk, clocks, randomness and its cluster's API server,
+//! in one struct.
 //!
-//! Only this struct differs between a machine and a simulation. There are no globals and no threads, so several
-//! operators can run in one process. The monotonic clock is tokio's, which a test can pause and a simulator can
-//! control.
+//! Only this struct differs between a machine and a simulation. There are no globals and no
+//! threads, so several operators can run in one process. The monotonic clock is tokio's, which a
+//! test can pause and a simulator can control.
 
 use std::{
     fmt, fs,
@@ -46,7 +47,8 @@ pub struct Environment {
     pub entropy: Entropy,
     /// Which build of the operator it is, as far as other members notice.
     pub build: Build,
-    /// The cluster's API server; without it the operator votes and can lead, but hosts and observes nothing.
+    /// The cluster's API server; without it the operator votes and can lead, but hosts and observes
+    /// nothing.
     pub kubernetes: Option<kube::Client>,
     /// The way to the pods of workloads and gateways.
     pub pods: PodAccess,
@@ -81,8 +83,9 @@ impl Environment {
 
 /// Runs `work`, which keeps its thread for a while: it waits for the disk, or computes.
 ///
-/// It is not sent to another task, so that nothing overtakes it: the worker thread moves its other tasks to other workers meanwhile. A
-/// simulator uses a runtime of one thread: there `work` runs directly, and no thread is started that the simulator could not schedule.
+/// It is not sent to another task, so that nothing overtakes it: the worker thread moves its other
+/// tasks to other workers meanwhile. A simulator uses a runtime of one thread: there `work` runs
+/// directly, and no thread is started that the simulator could not schedule.
 #[doc(hidden)]
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {
@@ -94,7 +97,8 @@ pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
 /// The start of every HTTP client. The caller sets proxy, redirects and timeouts.
 #[doc(hidden)]
 pub fn http_builder() -> reqwest::ClientBuilder {
-    // reqwest requires a provider of cryptography even for plain HTTP. Installing a provider again has no effect.
+    // reqwest requires a provider of cryptography even for plain HTTP. Installing a provider again
+    // has no effect.
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
 }
@@ -104,14 +108,16 @@ pub fn http_builder() -> reqwest::ClientBuilder {
 pub struct Build {
     /// The newest level that it knows.
     pub level: Level,
-    /// For how long all voters must know a level before this one, as the leader, raises the federation to it.
+    /// For how long all voters must know a level before this one, as the leader, raises the
+    /// federation to it.
     pub raises_after: Duration,
-    /// How often a voter compares its replica with the others, and signs what it holds, if anything was decided. It costs one small call per
-    /// voter, and hashes what has changed.
+    /// How often a voter compares its replica with the others, and signs what it holds, if anything
+    /// was decided. It costs one small call per voter, and hashes what has changed.
     pub compares_every: Duration,
 }
 
-/// An hour: by then it is seen whether an upgrade has to be taken back, which a raised level does not allow.
+/// An hour: by then it is seen whether an upgrade has to be taken back, which a raised level does
+/// not allow.
 impl Default for Build {
     fn default() -> Self {
         Self {
@@ -127,8 +133,8 @@ pub trait Disk: Send + Sync + 'static {
     /// The directory at `path`, which need not exist yet.
     fn directory(&self, path: PathBuf) -> Arc<dyn Directory>;
 
-    /// Replaces the small file at `path` in one step, without holding up the caller's thread. The next process finds it;
-    /// after a power cut the file may be the previous one, empty or missing.
+    /// Replaces the small file at `path` in one step, without holding up the caller's thread. The
+    /// next process finds it; after a power cut the file may be the previous one, empty or missing.
     fn replace(&self, path: PathBuf, content: Vec<u8>) -> BoxFuture<'static, io::Result<()>>;
 
     /// [`replace`](Self::replace) for a file that has to survive a power cut.
@@ -146,11 +152,12 @@ pub trait Disk: Send + Sync + 'static {
 
 /// One directory of databases.
 pub trait Directory: fmt::Debug + Send + Sync + 'static {
-    /// Opens the database `name` with the settings in `builder`. Creates it, and this directory, if there is none; both
-    /// are on stable storage when this returns.
+    /// Opens the database `name` with the settings in `builder`. Creates it, and this directory, if
+    /// there is none; both are on stable storage when this returns.
     fn open(&self, name: &str, builder: &Builder) -> Result<Database, DatabaseError>;
 
-    /// Opens the file `name` of a database in this directory, which exists; an empty one if there is none, which is then on stable storage.
+    /// Opens the file `name` of a database in this directory, which exists; an empty one if there
+    /// is none, which is then on stable storage.
     fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
     /// The names of everything in it; none if it does not exist.
@@ -208,7 +215,8 @@ pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
 pub struct FileDirectory(pub PathBuf);
 
 impl FileDirectory {
-    /// A new file survives a power cut only once its directory is synced. A voter that lost its log could vote twice.
+    /// A new file survives a power cut only once its directory is synced. A voter that lost its log
+    /// could vote twice.
     fn sync(&self) -> io::Result<()> {
         fs::File::open(&self.0)?.sync_all()
     }
@@ -282,13 +290,14 @@ impl Clock {
     }
 }
 
-/// The boot of a machine, and a clock that counts from it: what is measured on it means the same to the next process on
-/// that machine, and nothing after a reboot.
+/// The boot of a machine, and a clock that counts from it: what is measured on it means the same to
+/// the next process on that machine, and nothing after a reboot.
 #[derive(Clone)]
 pub struct Boot {
     /// Identifies the boot; an error if the machine does not tell it.
     pub id: Arc<dyn Fn() -> io::Result<String> + Send + Sync>,
-    /// The time since, which also passes while the machine is suspended and which no setting of the wall clock changes.
+    /// The time since, which also passes while the machine is suspended and which no setting of the
+    /// wall clock changes.
     pub since: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
 

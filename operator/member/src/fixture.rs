@@ -1,4 +1,5 @@
-//! Values for the tests of all crates of the operator. No program calls this module, so the linker drops it.
+//! Values for the tests of all crates of the operator. No program calls this module, so the linker
+//! drops it.
 
 #![allow(clippy::unwrap_used, reason = "only tests call this module")]
 

@@ -1,14 +1,19 @@
-//! The identity of this member: its private key, and the stored facts about its federation and its lease.
+//! The identity of this member: its private key, and the stored facts about its federation and its
+//! lease.
 //!
-//! These files are stored in the data directory. The operators of one member share the first two files ([`IdentityCopy`]):
+//! These files are stored in the data directory. The operators of one member share the first two
+//! files ([`IdentityCopy`]):
 //!
-//! * `member.key` holds the Ed25519 key. It is generated once, when the directory is empty, and never leaves it. The
-//!   key identifies the member, so a key that cannot be read is an error; no other key is generated.
-//! * `membership.json` ([`Membership`], [`KeptMembership`]) holds the federation the member belongs to and the voters it may
-//!   dial.
-//! * `lease.json` ([`KeptLease`]) holds the end of this member's lease, for a process that starts before that time.
+//! * `member.key` holds the Ed25519 key. It is generated once, when the directory is empty, and
+//!   never leaves it. The key identifies the member, so a key that cannot be read is an error; no
+//!   other key is generated.
+//! * `membership.json` ([`Membership`], [`KeptMembership`]) holds the federation the member belongs
+//!   to and the voters it may dial.
+//! * `lease.json` ([`KeptLease`]) holds the end of this member's lease, for a process that starts
+//!   before that time.
 //!
-//! The calls here block: they read or write a few hundred bytes, at start and when the voters change.
+//! The calls here block: they read or write a few hundred bytes, at start and when the voters
+//! change.
 
 mod copy;
 mod error;
@@ -35,8 +40,8 @@ pub const KEY_FILE: &str = "member.key";
 /// The start of a key file: the version of its format.
 const KEY_PREFIX: &str = "hanse-key-v1 ";
 
-/// The private key in `directory`. When the directory holds none, one is made from the 32 bytes of `seed` and is on
-/// disk before this returns.
+/// The private key in `directory`. When the directory holds none, one is made from the 32 bytes of
+/// `seed` and is on disk before this returns.
 pub fn open_key(
     directory: &Path,
     seed: impl FnOnce() -> [u8; 32],
@@ -51,7 +56,8 @@ pub fn open_key(
     Ok(key)
 }
 
-/// The file in the data directory, and the item of the shared Secret, with the keys after the first: one per line, the oldest first.
+/// The file in the data directory, and the item of the shared Secret, with the keys after the
+/// first: one per line, the oldest first.
 pub const ROTATED_FILE: &str = "rotated.keys";
 
 /// The keys of a [`ROTATED_FILE`]; `None` if a line is no key.

@@ -1,8 +1,9 @@
 //! Invitations: the only secret that one owner gives to another.
 //!
-//! An [`Invitation`] holds the federation, the addresses and keys of its voters, and the private half of a key pair.
-//! With that key the ledger admits one newcomer, once, until the invitation expires. The text form is `hanse1.` and
-//! base64url of JSON: one word that can be copied and pasted. `Debug` never shows the secret.
+//! An [`Invitation`] holds the federation, the addresses and keys of its voters, and the private
+//! half of a key pair. With that key the ledger admits one newcomer, once, until the invitation
+//! expires. The text form is `hanse1.` and base64url of JSON: one word that can be copied and
+//! pasted. `Debug` never shows the secret.
 
 use std::{fmt, str::FromStr};
 
@@ -39,7 +40,8 @@ pub struct Invitation {
     pub anchor: Option<Anchor>,
 }
 
-/// The ledger as the sponsor has verified it, so that the newcomer need not believe the first leader that it meets.
+/// The ledger as the sponsor has verified it, so that the newcomer need not believe the first
+/// leader that it meets.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Anchor {
     /// The ledger that the sponsor follows.

@@ -1,4 +1,5 @@
-//! The parts of the operator that every role needs. Each module imports only from the modules above it.
+//! The parts of the operator that every role needs. Each module imports only from the modules above
+//! it.
 //!
 //! - [`peer`]: pinned TLS between operators.
 //! - [`environment`]: the operator's access to its machine.
@@ -9,7 +10,8 @@
 //! - [`authors`]: the keys that may speak for an owner.
 //! - [`seal`]: encrypts and decrypts the Secrets of workloads.
 //!
-//! An item with `#[doc(hidden)]` is public only for the operator's other crates, or as a path of an earlier release.
+//! An item with `#[doc(hidden)]` is public only for the operator's other crates, or as a path of an
+//! earlier release.
 
 #![allow(
     clippy::must_use_candidate,

@@ -1,7 +1,9 @@
-//! Encrypts the Secret values of a workload before they leave their cluster, and decrypts them in its hosts, in memory only.
+//! Encrypts the Secret values of a workload before they leave their cluster, and decrypts them in
+//! its hosts, in memory only.
 //!
-//! The values are encrypted to the key of a circle ([`CircleRef`]), and that key to each member that may read them. Most voters
-//! certify the list of these members, so a leader cannot add itself.
+//! The values are encrypted to the key of a circle ([`CircleRef`]), and that key to each member
+//! that may read them. Most voters certify the list of these members, so a leader cannot add
+//! itself.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -158,7 +160,8 @@ impl Circles {
         Ok(readers)
     }
 
-    /// Gives the key of an existing circle to the members that lack it, if this member has it. Returns the readers afterwards.
+    /// Gives the key of an existing circle to the members that lack it, if this member has it.
+    /// Returns the readers afterwards.
     pub async fn complete(&self, circle: &CircleRef) -> Result<Readers, SealError> {
         let readers = self.readers(circle).await?;
         // Only the ledger's row binds an existing key to its audience.
@@ -171,7 +174,8 @@ impl Circles {
         }
     }
 
-    /// A key for new values, which exactly the audience has: the key of `stored` or of the last workload, or else a new key.
+    /// A key for new values, which exactly the audience has: the key of `stored` or of the last
+    /// workload, or else a new key.
     pub async fn key_for(
         &self,
         owner: &OwnerName,
@@ -221,7 +225,8 @@ impl Circles {
         mut readers: Readers,
     ) -> Result<Readers, SealError> {
         while !readers.missing.is_empty() {
-            // A member with an unusable recipient gets an empty share, so that it holds up nobody else.
+            // A member with an unusable recipient gets an empty share, so that it holds up nobody
+            // else.
             let shares = readers.missing.iter().map(|(name, it)| {
                 (
                     name.clone(),

@@ -1,7 +1,8 @@
-//! The configuration of the operator: flags and environment variables, and the settings they result in.
+//! The configuration of the operator: flags and environment variables, and the settings they result
+//! in.
 //!
-//! [`RunArguments`] has the flags as given; [`Settings`] has the checked settings. All interpretation is in
-//! [`RunArguments::settings`]; no other module uses a raw flag.
+//! [`RunArguments`] has the flags as given; [`Settings`] has the checked settings. All
+//! interpretation is in [`RunArguments::settings`]; no other module uses a raw flag.
 
 pub mod dns;
 mod fence;
@@ -52,7 +53,8 @@ pub enum Action {
     Mover(hanse_mover::Arguments),
     /// Wait until the mover has checked the volumes of this pod. It runs as an init container.
     AwaitVolumes(hanse_mover::Paths),
-    /// Serve the files of a volume's snapshot to the mover. The operator starts it for `data.consistency: Snapshot`.
+    /// Serve the files of a volume's snapshot to the mover. The operator starts it for
+    /// `data.consistency: Snapshot`.
     ReadSnapshot {
         #[command(flatten)]
         paths: hanse_mover::Paths,
@@ -71,7 +73,8 @@ pub enum Action {
         #[arg(long)]
         as_of: u64,
     },
-    /// Wait until this pod reaches none of these addresses. It runs as an init container in a rehearsal.
+    /// Wait until this pod reaches none of these addresses. It runs as an init container in a
+    /// rehearsal.
     AwaitIsolation {
         /// HOST:PORT of a server outside the namespace
         #[arg(required = true)]
@@ -85,9 +88,11 @@ pub enum Action {
         #[arg(long)]
         epoch: u64,
     },
-    /// Write a backup of the ledger to standard output while the operator runs. It contains all user data, including Secrets: encrypt it.
+    /// Write a backup of the ledger to standard output while the operator runs. It contains all
+    /// user data, including Secrets: encrypt it.
     Backup(VolumeArguments),
-    /// Restore a backup from standard input to a member's volume, if no replica of the ledger is left anywhere.
+    /// Restore a backup from standard input to a member's volume, if no replica of the ledger is
+    /// left anywhere.
     Restore(VolumeArguments),
     /// Print the CRDs as YAML.
     Crds,
@@ -119,14 +124,15 @@ pub struct RunArguments {
     /// Directory for this member's key and ledger replica; must persist across restarts
     #[arg(long, env = "HANSE_DATA_DIR")]
     pub data_dir: PathBuf,
-    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the default kubeconfig
+    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the
+    /// default kubeconfig
     #[arg(long, env = "HANSE_KUBECONFIG")]
     pub kubeconfig: Option<PathBuf>,
     /// The namespace of the operator's own objects: inventories and invitations
     #[arg(long, env = "HANSE_NAMESPACE", default_value = "hanse-system")]
     pub namespace: String,
-    /// For a member with several operators: name of both the Secret that holds the member's key and federation, and the Lease that elects
-    /// the active operator
+    /// For a member with several operators: name of both the Secret that holds the member's key and
+    /// federation, and the Lease that elects the active operator
     #[arg(long, env = "HANSE_SHARED_NAME", requires = "operator_name")]
     pub shared_name: Option<String>,
     /// Name of this operator within its member; must be stable across restarts
@@ -135,10 +141,12 @@ pub struct RunArguments {
     /// Listen address for connections from other operators
     #[arg(long, env = "HANSE_PEER_LISTEN", default_value = "[::]:7443")]
     pub peer_listen: String,
-    /// HOST:PORT advertised to other operators; if unset, the member only connects outbound and never votes
+    /// HOST:PORT advertised to other operators; if unset, the member only connects outbound and
+    /// never votes
     #[arg(long, env = "HANSE_PEER_ADDRESS")]
     pub peer_address: Option<String>,
-    /// Address translation (ADDRESS=ADDRESS): connect to the second address when a peer advertises the first
+    /// Address translation (ADDRESS=ADDRESS): connect to the second address when a peer advertises
+    /// the first
     #[arg(long, env = "HANSE_PEER_VIA", value_delimiter = ',', value_parser = pair)]
     pub peer_via: Vec<(String, String)>,
     /// Listen address for /healthz, /readyz and /metrics
@@ -158,10 +166,12 @@ pub struct RunArguments {
     /// Join with the invitation in this file if the data directory is empty
     #[arg(long, env = "HANSE_INVITATION_FILE")]
     pub invitation_file: Option<PathBuf>,
-    /// ID of the permanently lost cluster that this cluster replaces, using its key. The error without this flag shows the ID
+    /// ID of the permanently lost cluster that this cluster replaces, using its key. The error
+    /// without this flag shows the ID
     #[arg(long, env = "HANSE_REPLACES_CLUSTER")]
     pub replaces_cluster: Option<String>,
-    /// Initial `spec.provider` of this cluster's Member object; afterwards the object is authoritative
+    /// Initial `spec.provider` of this cluster's Member object; afterwards the object is
+    /// authoritative
     #[arg(long, env = "HANSE_PROVIDER", default_value = "")]
     pub provider: String,
     /// Initial `spec.region`
@@ -173,26 +183,30 @@ pub struct RunArguments {
     /// Initial `spec.labels` (KEY=VALUE, repeatable)
     #[arg(long = "label", env = "HANSE_LABELS", value_delimiter = ',', value_parser = pair)]
     pub labels: Vec<(String, String)>,
-    /// Jurisdiction groups that workloads may use as a domicile, in addition to the built-in groups (NAME=CODE+CODE, repeatable)
+    /// Jurisdiction groups that workloads may use as a domicile, in addition to the built-in groups
+    /// (NAME=CODE+CODE, repeatable)
     #[arg(long = "jurisdictions", env = "HANSE_JURISDICTIONS", value_delimiter = ',', value_parser = pair)]
     pub jurisdictions: Vec<(String, String)>,
-    /// Whether capacity is limited by the current nodes (Measured), or nodes are added for pending pods (Elastic)
+    /// Whether capacity is limited by the current nodes (Measured), or nodes are added for pending
+    /// pods (Elastic)
     #[arg(long, env = "HANSE_CAPACITY", value_enum, default_value_t)]
     pub capacity: CapacityPolicy,
-    /// With --capacity=Elastic, a resource that new nodes can have (repeatable). A pod that requests an unlisted extended resource, such as a
-    /// GPU, is then not placed here [default: all resources]
+    /// With --capacity=Elastic, a resource that new nodes can have (repeatable). A pod that
+    /// requests an unlisted extended resource, such as a GPU, is then not placed here [default: all
+    /// resources]
     #[arg(
         long = "elastic-resource",
         env = "HANSE_ELASTIC_RESOURCES",
         value_delimiter = ','
     )]
     pub elastic_resources: Vec<String>,
-    /// Lease duration: time without a heartbeat before a member is lost. Used only when founding a federation [default: 5s]. Afterwards the
-    /// federation's timings apply, and a differing flag is reported and ignored
+    /// Lease duration: time without a heartbeat before a member is lost. Used only when founding a
+    /// federation [default: 5s]. Afterwards the federation's timings apply, and a differing flag is
+    /// reported and ignored
     #[arg(long, env = "HANSE_LEASE", value_parser = humantime::parse_duration)]
     pub lease: Option<Duration>,
-    /// Heartbeat interval. Used only when founding a federation [default: a tenth of the lease, at least 50ms]; at most a third of the
-    /// lease
+    /// Heartbeat interval. Used only when founding a federation [default: a tenth of the lease, at
+    /// least 50ms]; at most a third of the lease
     #[arg(long, env = "HANSE_HEARTBEAT", value_parser = humantime::parse_duration)]
     pub heartbeat: Option<Duration>,
     /// Ignored: the operator derives the Raft timings
@@ -207,48 +221,56 @@ pub struct RunArguments {
     /// Image of this operator, used for the sidecar that `failover.fencing: Sidecar` adds to pods
     #[arg(long, env = "HANSE_FENCE_IMAGE", requires = "fence_ask")]
     pub fence_image: Option<String>,
-    /// Comma-separated HOST:PORT addresses at which pods in this cluster reach its operators' --admin-listen
+    /// Comma-separated HOST:PORT addresses at which pods in this cluster reach its operators'
+    /// --admin-listen
     #[arg(long, env = "HANSE_FENCE_ASK", requires = "fence_image")]
     pub fence_ask: Option<String>,
-    /// The cluster's admission gives each pod a user, as on `OpenShift`. Fences and movers then name no user unless their application does
+    /// The cluster's admission gives each pod a user, as on `OpenShift`. Fences and movers then
+    /// name no user unless their application does
     #[arg(long, env = "HANSE_ASSIGNS_USERS")]
     pub assigns_users: bool,
-    /// Name of the `MutatingWebhookConfiguration` by which the pods of a source get their fences. The operator then serves that webhook on
-    /// the ports 10250 and 7449
+    /// Name of the `MutatingWebhookConfiguration` by which the pods of a source get their fences.
+    /// The operator then serves that webhook on the ports 10250 and 7449
     #[arg(long, env = "HANSE_ADMISSION_WEBHOOK", requires = "fence_image")]
     pub admission_webhook: Option<String>,
-    /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace only. If
-    /// unset, the operator applies them with its own RBAC permissions
+    /// Apply namespaced objects by impersonating a service account that is bound to this cluster
+    /// role in the workload's namespace only. If unset, the operator applies them with its own RBAC
+    /// permissions
     #[arg(long, env = "HANSE_WORKLOAD_ROLE")]
     pub workload_role: Option<String>,
-    /// Namespaces whose workloads may contain cluster-scoped objects without the label hanse.dev/cluster-scoped=allowed; * for all
+    /// Namespaces whose workloads may contain cluster-scoped objects without the label
+    /// hanse.dev/cluster-scoped=allowed; * for all
     #[arg(long, env = "HANSE_CLUSTER_SCOPED_FROM", value_delimiter = ',')]
     pub cluster_scoped_from: Vec<String>,
-    /// The CIDRs of this cluster's pods, services and nodes, closed to guests. Without an IPv6 range all of IPv6 is closed
+    /// The CIDRs of this cluster's pods, services and nodes, closed to guests. Without an IPv6
+    /// range all of IPv6 is closed
     #[arg(long, env = "HANSE_CLUSTER_NETWORKS", value_delimiter = ',')]
     pub cluster_networks: Vec<Network>,
-    /// Comma-separated owners that may also host a workload without `placement.owners`; * for any, empty for own clusters only
+    /// Comma-separated owners that may also host a workload without `placement.owners`; * for any,
+    /// empty for own clusters only
     #[arg(long, env = "HANSE_DEFAULT_OWNERS", default_value = "*")]
     pub default_owners: String,
-    /// Time that all voters must run a newer operator before this member, as the leader, raises the federation's level. After that the
-    /// upgrade cannot be rolled back.
+    /// Time that all voters must run a newer operator before this member, as the leader, raises the
+    /// federation's level. After that the upgrade cannot be rolled back.
     #[arg(long, env = "HANSE_RAISE_LEVEL_AFTER", value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub raise_level_after: Duration,
     #[command(flatten)]
     pub dns: dns::DnsArguments,
     #[command(flatten)]
     pub gateway: gateway::GatewaySettings,
-    /// Webhook URL that receives a JSON event for each failover, paused rollout and rollback of this owner's workloads
+    /// Webhook URL that receives a JSON event for each failover, paused rollout and rollback of
+    /// this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
     /// URL of the Prometheus that the gates of rollouts query in this cluster
     #[arg(long, env = "HANSE_PROMETHEUS_URL", hide_env_values = true, value_parser = http_url)]
     pub prometheus_url: Option<reqwest::Url>,
-    /// Memory limit of this operator in bytes. Voters keep all workloads in memory, and refuse workloads beyond the capacity of a majority
-    /// of voters [default: 536870912]
+    /// Memory limit of this operator in bytes. Voters keep all workloads in memory, and refuse
+    /// workloads beyond the capacity of a majority of voters [default: 536870912]
     #[arg(long, env = "HANSE_MEMORY_LIMIT")]
     pub memory_limit: Option<u64>,
-    /// The `spec` of the `HostingPolicy` `hanse` as JSON, which the operator then applies. With `{}`, the operator deletes that policy
+    /// The `spec` of the `HostingPolicy` `hanse` as JSON, which the operator then applies. With
+    /// `{}`, the operator deletes that policy
     #[arg(long, env = "HANSE_HOSTING_POLICY", value_parser = json_object)]
     pub hosting_policy: Option<serde_json::Map<String, serde_json::Value>>,
     /// Log format; `RUST_LOG` sets the log filter
@@ -461,7 +483,8 @@ impl RunArguments {
             lease: self.lease,
             heartbeat: self.heartbeat,
         };
-        // One flag alone is compared with the federation's timings, which may fit it although the default ones do not.
+        // One flag alone is compared with the federation's timings, which may fit it although the
+        // default ones do not.
         if self.found || (self.lease.is_some() && self.heartbeat.is_some()) {
             asked
                 .to_found()

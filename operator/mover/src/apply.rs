@@ -1,4 +1,5 @@
-//! The transitions of the volumes from one copy to the next. A crash at any point leaves a state from which `resume` can continue.
+//! The transitions of the volumes from one copy to the next. A crash at any point leaves a state
+//! from which `resume` can continue.
 
 use std::{path::Path, time::SystemTime};
 
@@ -18,14 +19,16 @@ use crate::{
     volume,
 };
 
-/// A cache of results from a follower's earlier copies, which lets the next copy skip unchanged directories.
+/// A cache of results from a follower's earlier copies, which lets the next copy skip unchanged
+/// directories.
 #[derive(Default)]
 pub(crate) struct Memory {
     trees: KnownTrees,
     baseline: Option<Baseline>,
 }
 
-/// Validates a copy without changing any volume, and returns the marker that the volumes get when it is restored. Returns `None` for an incomplete copy, which stays in the store.
+/// Validates a copy without changing any volume, and returns the marker that the volumes get when
+/// it is restored. Returns `None` for an incomplete copy, which stays in the store.
 pub(crate) fn admit(
     store: &mut Store,
     volumes: &Path,
@@ -53,9 +56,11 @@ pub(crate) fn admit(
     let outline = memory
         .trees
         .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
-    // A member that rejoins has saved its files as an older copy, so an empty claim of the primary erases nothing.
+    // A member that rejoins has saved its files as an older copy, so an empty claim of the primary
+    // erases nothing.
     let are_files_saved = discard.is_some() && store.state().saved == discard;
-    // A promotion cannot start the files of another dataset, so only a `resync` can unblock this follower.
+    // A promotion cannot start the files of another dataset, so only a `resync` can unblock this
+    // follower.
     let gives_up_leftovers = discard.is_some() && store.state().good.is_none();
     for volume in volume::list(volumes)? {
         let dataset = volume.marker.as_ref().map(|it| it.position.dataset);
@@ -88,7 +93,8 @@ pub(crate) fn admit(
     }))
 }
 
-/// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the volumes return to the last good copy.
+/// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the
+/// volumes return to the last good copy.
 pub(crate) fn apply(
     store: &mut Store,
     volumes: &Path,
@@ -138,7 +144,8 @@ pub(crate) fn held(state: &State, volumes: &Path) -> Option<Received> {
     state.good.filter(|_| is_held && state.pending.is_none())
 }
 
-/// Finishes an interrupted restore, or else returns to the last good copy. Fills a replaced volume from the store.
+/// Finishes an interrupted restore, or else returns to the last good copy. Fills a replaced volume
+/// from the store.
 pub(crate) fn resume(store: &mut Store, volumes: &Path) -> Result<()> {
     migrate(store, volumes)?;
     let state = store.state();
@@ -180,7 +187,8 @@ fn offer_of(identity: &Identity) -> Offer<'_> {
     }
 }
 
-/// Writes markers into the volumes if a release without markers last wrote the store. A follower's empty volume gets no marker, and is filled again.
+/// Writes markers into the volumes if a release without markers last wrote the store. A follower's
+/// empty volume gets no marker, and is filled again.
 pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
     let state = store.state();
     let has_no_markers = state.identity.is_none() && state.arriving.is_none();
@@ -251,7 +259,8 @@ fn roll_back(store: &mut Store, volumes: &Path) -> Result<()> {
     })
 }
 
-/// Marks the volumes as equal to a restored copy. An entry whose mtime cannot be set has the time of the restore.
+/// Marks the volumes as equal to a restored copy. An entry whose mtime cannot be set has the time
+/// of the restore.
 fn close(volumes: &Path, identity: &Identity) -> Result<Identity> {
     let newest = match identity.content {
         Content::Equal(newest) => newest.max(SystemTime::now()),

@@ -8,7 +8,8 @@ pub enum Role {
     Primary,
     /// Keeps the volumes equal to the primary's.
     Follower,
-    /// Takes the role in the file `role` beside the secret. Without that file, it serves only the status endpoints.
+    /// Takes the role in the file `role` beside the secret. Without that file, it serves only the
+    /// status endpoints.
     Idle,
 }
 

@@ -1,4 +1,5 @@
-//! The first pass of a paused copy. While the application runs, it sends the files *at rest*: the files that have not changed recently.
+//! The first pass of a paused copy. While the application runs, it sends the files *at rest*: the
+//! files that have not changed recently.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -20,7 +21,8 @@ use crate::{
 /// A pause lists this many files within a second.
 const MANY_FILES: usize = 20_000;
 
-/// A rustic source that yields only the files at rest. It records a hash of the path, the inode and the ctime of each file that it yields.
+/// A rustic source that yields only the files at rest. It records a hash of the path, the inode and
+/// the ctime of each file that it yields.
 #[derive(Clone)]
 pub(crate) struct AtRest {
     scan: Scan,
@@ -54,7 +56,8 @@ impl AtRest {
         self.seen.lock().sent.contains(&self.version(entry))
     }
 
-    /// Whether the pass has seen a large file or many files, so that the volumes could take long to capture.
+    /// Whether the pass has seen a large file or many files, so that the volumes could take long to
+    /// capture.
     pub(crate) fn has_seen_much(&self) -> bool {
         let seen = self.seen.lock();
         seen.has_large_file || seen.files > MANY_FILES

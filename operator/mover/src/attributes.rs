@@ -56,7 +56,8 @@ pub(crate) fn apply(path: &Path, node: &Node) -> io::Result<()> {
     }
 }
 
-/// Sets the extended attributes of a file or directory. Call this function before [`apply`], because an ACL changes the mode.
+/// Sets the extended attributes of a file or directory. Call this function before [`apply`],
+/// because an ACL changes the mode.
 pub(crate) fn apply_extended(path: &Path, node: &Node) -> io::Result<()> {
     if !(node.is_file() || node.is_dir()) {
         return Ok(());
@@ -71,7 +72,8 @@ pub(crate) fn has_mtime(found: &Metadata, node: &Node) -> bool {
     node.meta.mtime.map(Timestamp::as_nanosecond) == Some(nanoseconds)
 }
 
-/// Gives the owner the permissions `bits`, which an unprivileged process needs to change a read-only entry.
+/// Gives the owner the permissions `bits`, which an unprivileged process needs to change a
+/// read-only entry.
 pub(crate) fn unlock(path: &Path, found: &Metadata, bits: u32) {
     if found.mode() & bits != bits && !rustix::process::geteuid().is_root() {
         // The access that follows reports a failure.
@@ -82,7 +84,8 @@ pub(crate) fn unlock(path: &Path, found: &Metadata, bits: u32) {
     }
 }
 
-/// Ignores a permission error in an unprivileged process, which cannot change an entry of another owner.
+/// Ignores a permission error in an unprivileged process, which cannot change an entry of another
+/// owner.
 fn unless_foreign(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error)

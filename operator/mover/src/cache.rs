@@ -1,6 +1,8 @@
-//! A cache of the index files and trees that a primary has read from its followers. Every pass needs them, and traffic between clouds costs money.
+//! A cache of the index files and trees that a primary has read from its followers. Every pass
+//! needs them, and traffic between clouds costs money.
 //!
-//! A file's name is the hash of its encrypted content, so an entry never changes, and one cache serves all repositories.
+//! A file's name is the hash of its encrypted content, so an entry never changes, and one cache
+//! serves all repositories.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,8 @@ use rustic_core::Id;
 
 use crate::protocol::Range;
 
-/// The size of the cache: enough for the index and the trees of about 30 GB of data in the smallest chunks.
+/// The size of the cache: enough for the index and the trees of about 30 GB of data in the smallest
+/// chunks.
 const MAX_BYTES: usize = 48 << 20;
 
 /// The memory overhead of one cache entry.
@@ -17,7 +20,8 @@ const ENTRY_BYTES: usize = 128;
 
 type Key = (Id, Option<(u32, u32)>);
 
-/// A cache with two generations: the recently used entries and the earlier entries. Each generation holds at most half of `MAX_BYTES`.
+/// A cache with two generations: the recently used entries and the earlier entries. Each generation
+/// holds at most half of `MAX_BYTES`.
 struct Cache {
     recent: BTreeMap<Key, Vec<u8>>,
     recent_bytes: usize,

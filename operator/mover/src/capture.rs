@@ -30,10 +30,12 @@ use crate::{
 /// The maximum number of entries that a pause may list. They take about 250 MB.
 const MAX_ENTRIES: usize = 500_000;
 
-/// The maximum number of reflink clones, because each clone takes a file descriptor. A pause reads any further large files instead.
+/// The maximum number of reflink clones, because each clone takes a file descriptor. A pause reads
+/// any further large files instead.
 const MAX_CLONES: usize = 512;
 
-/// The maximum numbers of large files that are open at once, and of threads that read them. More threads would only wait for the memory or the disk.
+/// The maximum numbers of large files that are open at once, and of threads that read them. More
+/// threads would only wait for the memory or the disk.
 const MAX_UNREAD: usize = 64;
 const MAX_READERS: usize = 4;
 
@@ -80,15 +82,18 @@ impl<'a> Capture<'a> {
         })
     }
 
-    /// Does a dry run of a pause's reads while the application runs, and updates the shadows. Fails if the reads would take `limit` or longer in the pause.
+    /// Does a dry run of a pause's reads while the application runs, and updates the shadows. Fails
+    /// if the reads would take `limit` or longer in the pause.
     pub(crate) fn rehearse(&mut self, passes: &[AtRest], limit: Duration) -> Result<()> {
-        /// The first reads may find nothing in the page cache, and so may take this many times as long.
+        /// The first reads may find nothing in the page cache, and so may take this many times as
+        /// long.
         const COLD_FACTOR: u32 = 10;
         if !passes.iter().any(AtRest::has_seen_much) {
             return Ok(());
         }
         let began = Instant::now();
-        // Repeat the dry run after a slow run or a new shadow: a shadow's first update takes so long that much of the file has changed again.
+        // Repeat the dry run after a slow run or a new shadow: a shadow's first update takes so
+        // long that much of the file has changed again.
         if self.rehearse_once(passes, limit * COLD_FACTOR)? || began.elapsed() >= limit {
             self.rehearse_once(passes, limit)?;
         }
@@ -106,7 +111,8 @@ impl<'a> Capture<'a> {
             );
             Ok(())
         };
-        // `spared` is the time that does not count: a real pause syncs no file, and writes less to the shadows.
+        // `spared` is the time that does not count: a real pause syncs no file, and writes less to
+        // the shadows.
         let (began, mut spared) = (Instant::now(), Duration::ZERO);
         let (mut clones, mut has_new_shadow) = (0, false);
         for entry in Scan::new(&self.paths.volumes, None).entries().flatten() {
@@ -124,7 +130,8 @@ impl<'a> Capture<'a> {
                 _ = io::copy(&mut file.by_ref().take(LARGE_BYTES), &mut io::sink());
                 continue;
             }
-            // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next write changes the timestamps.
+            // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next
+            // write changes the timestamps.
             _ = file.sync_data();
             let (found, synced) = (file.metadata()?, now.elapsed());
             if self.shadows.current(&found).is_some() {
@@ -147,7 +154,8 @@ impl<'a> Capture<'a> {
         Ok(has_new_shadow)
     }
 
-    /// Lists the volumes in a pause, and keeps the content of each unsent file. The moment is complete after [`Self::finish`].
+    /// Lists the volumes in a pause, and keeps the content of each unsent file. The moment is
+    /// complete after [`Self::finish`].
     pub(crate) fn take(&mut self, passes: &[AtRest], pause: &Pause) -> Result<Moment> {
         let scan = Scan::new(&self.paths.volumes, None);
         let (mut entries, mut times) = (Vec::new(), Vec::new());
@@ -166,7 +174,8 @@ impl<'a> Capture<'a> {
                 } else {
                     self.keep_large(&unread.file, &found, &entry.path, pause)?
                 });
-                // The file was not synced, so a write through `mmap` may change no timestamp. Recording a different ctime makes the next copy read the file.
+                // The file was not synced, so a write through `mmap` may change no timestamp.
+                // Recording a different ctime makes the next copy read the file.
                 entry.node.meta.ctime = Some(Timestamp::now());
             }
             times.push(ctime);
@@ -273,7 +282,8 @@ impl<'a> Capture<'a> {
     }
 }
 
-/// Fails if an entry changed during the pause. This check catches a writer that has no fence and so holds no lock. `ctime` is set only for a regular file.
+/// Fails if an entry changed during the pause. This check catches a writer that has no fence and so
+/// holds no lock. `ctime` is set only for a regular file.
 fn check_unchanged(volumes: &Path, entry: &Captured, ctime: Option<Timestamp>) -> Result<()> {
     let is_unchanged = match fs::symlink_metadata(volumes.join(&entry.path)) {
         Ok(found) if ctime.is_some() => ctime == Some(reader::ctime(&found)),

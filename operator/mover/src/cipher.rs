@@ -1,5 +1,6 @@
-//! The encryption of one direction of a connection. A record is its length as a big-endian `u32`, and ChaCha20-Poly1305 of its bytes. The
-//! nonce is the record's number, so a record that was changed, repeated or left out ends the connection.
+//! The encryption of one direction of a connection. A record is its length as a big-endian `u32`,
+//! and ChaCha20-Poly1305 of its bytes. The nonce is the record's number, so a record that was
+//! changed, repeated or left out ends the connection.
 
 use std::io::{self, Cursor, Read, Write};
 

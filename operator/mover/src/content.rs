@@ -17,7 +17,8 @@ use crate::{attributes, local::id_of, store::Indexed, tree};
 const BLOCK_BYTES: usize = 4 << 10;
 static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
-/// Opens or creates a file, never through a symlink. A new file is private until its attributes are restored.
+/// Opens or creates a file, never through a symlink. A new file is private until its attributes are
+/// restored.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?.into())
@@ -37,7 +38,8 @@ pub(crate) fn is_untouched(repository: &Indexed, found: &Metadata, node: &Node) 
         && size(repository, node).is_ok_and(|size| size == found.len())
 }
 
-/// Writes the chunks that differ. `known` are the chunks that the file has now; without them the file is read and compared.
+/// Writes the chunks that differ. `known` are the chunks that the file has now; without them the
+/// file is read and compared.
 pub(crate) fn write(
     repository: &Indexed,
     file: &File,
@@ -67,7 +69,8 @@ pub(crate) fn write(
     Ok(())
 }
 
-/// Writes `data` at `offset`, with a hole for each run of zero blocks. The file has only a hole beyond `old_size`.
+/// Writes `data` at `offset`, with a hole for each run of zero blocks. The file has only a hole
+/// beyond `old_size`.
 fn write_sparse(file: &File, data: &[u8], offset: u64, old_size: u64) -> io::Result<()> {
     let zero_blocks: Vec<_> = data
         .chunks(BLOCK_BYTES)

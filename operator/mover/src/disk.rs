@@ -6,7 +6,8 @@ use std::{
     path::Path,
 };
 
-/// Writes `parts` to the temporary file `draft`, and renames it to `path` atomically. The file is synced to disk afterwards.
+/// Writes `parts` to the temporary file `draft`, and renames it to `path` atomically. The file is
+/// synced to disk afterwards.
 pub(crate) fn write_atomically(
     draft: &Path,
     path: &Path,

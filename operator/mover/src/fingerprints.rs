@@ -1,7 +1,9 @@
-//! Finds the directories in which nothing has changed between two copies, with one `stat` for each entry.
+//! Finds the directories in which nothing has changed between two copies, with one `stat` for each
+//! entry.
 //!
-//! The fingerprint of a directory is a hash of its path, and of the name, inode and times of each entry below it. Each change sets a ctime,
-//! which no program can set back. So if a directory has the same fingerprint before two copies, the first copy still describes it.
+//! The fingerprint of a directory is a hash of its path, and of the name, inode and times of each
+//! entry below it. Each change sets a ctime, which no program can set back. So if a directory has
+//! the same fingerprint before two copies, the first copy still describes it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,12 +25,14 @@ use crate::{
     tree::{MAX_DEPTH, is_ignored},
 };
 
-/// The maximum number of directories with a fingerprint. They take about 30 MB, and each further directory counts as changed.
+/// The maximum number of directories with a fingerprint. They take about 30 MB, and each further
+/// directory counts as changed.
 const MAX_DIRECTORIES: usize = 100_000;
 
 type Fingerprint = [u8; SHA256_OUTPUT_LEN];
 
-/// The fingerprints of the volumes at one time. A directory has no fingerprint if an entry below it is unreadable, has just changed, or is a file with several hard links.
+/// The fingerprints of the volumes at one time. A directory has no fingerprint if an entry below it
+/// is unreadable, has just changed, or is a file with several hard links.
 #[derive(Default)]
 pub(crate) struct Fingerprints {
     directories: BTreeMap<Inode, Directory>,
@@ -126,7 +130,8 @@ impl Fingerprints {
         Some(found)
     }
 
-    /// Adds an entry to its directory's hash. Returns the latest mtime in or below the entry, or `None` if the entry prevents a fingerprint of the directory.
+    /// Adds an entry to its directory's hash. Returns the latest mtime in or below the entry, or
+    /// `None` if the entry prevents a fingerprint of the directory.
     fn add_entry(
         &mut self,
         hash: &mut Context,

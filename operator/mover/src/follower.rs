@@ -66,12 +66,14 @@ impl Follower {
         outcome
     }
 
-    /// Fetches a complete copy into the store. Volumes that hold the last good copy stay as they are.
+    /// Fetches a complete copy into the store. Volumes that hold the last good copy stay as they
+    /// are.
     pub fn transfer(&mut self) -> Result<Received> {
         self.fetch(false)
     }
 
-    /// Fetches a copy into the store. `is_last` requests the last copy of a handover, which must have no gap.
+    /// Fetches a copy into the store. `is_last` requests the last copy of a handover, which must
+    /// have no gap.
     pub(crate) fn fetch(&mut self, is_last: bool) -> Result<Received> {
         let delivery = self.deliver(is_last, None)?;
         Ok(self.delivered.insert(delivery).copy)
@@ -83,7 +85,8 @@ impl Follower {
         if let Some(bytes) = orders::volume_bytes(&self.paths) {
             contain(|| self.store.fit_chunks(bytes))?;
         }
-        // Ignore an error here: the check of the primary's offer reports the volume that could not be refilled.
+        // Ignore an error here: the check of the primary's offer reports the volume that could not
+        // be refilled.
         _ = apply::refill(&mut self.store, &self.paths.volumes);
         if let Err(error) = contain(|| self.seed()) {
             tracing::warn!(
@@ -112,7 +115,8 @@ impl Follower {
         self.settle(siblings)
     }
 
-    /// Fetches this mover's part of a round into the store, and runs every check that could reject the part.
+    /// Fetches this mover's part of a round into the store, and runs every check that could reject
+    /// the part.
     pub(crate) fn stage(&mut self, round: &Round) -> Result<Step> {
         let delivery = self.deliver(round.handover.is_some(), Some(round))?;
         self.save_replaced_files(&delivery)?;
@@ -134,12 +138,14 @@ impl Follower {
         Ok(step)
     }
 
-    /// Whether a stored part waits for the outcome of its round. No other round begins until that outcome is known.
+    /// Whether a stored part waits for the outcome of its round. No other round begins until that
+    /// outcome is known.
     pub(crate) fn has_staged(&self) -> bool {
         self.store.state().staged.is_some()
     }
 
-    /// Restores the staged part if its round is complete, and discards the part if its round has failed.
+    /// Restores the staged part if its round is complete, and discards the part if its round has
+    /// failed.
     pub(crate) fn settle(&mut self, siblings: &Siblings) -> Result<()> {
         let Some(Staged { round, delivery }) = self.store.state().staged else {
             return Ok(());
@@ -166,7 +172,8 @@ impl Follower {
             .identity
             .filter(|_| state.good != Some(copy) && !state.ahead)
         {
-            // The siblings have moved on to the new copy, so no application may start on these volumes.
+            // The siblings have moved on to the new copy, so no application may start on these
+            // volumes.
             volume::mark_all(&self.paths.volumes, &identity.with(Content::Partial))?;
         }
         self.store.update(|state| {
@@ -186,7 +193,9 @@ impl Follower {
         self.conclude(restored?)
     }
 
-    /// Backs the volumes of a former primary up into its own store, so that the first copy from the new primary sends only the changed chunks. Skips files that wait for the owner's decision or that the owner has discarded, so that they take no space in the store.
+    /// Backs the volumes of a former primary up into its own store, so that the first copy from the
+    /// new primary sends only the changed chunks. Skips files that wait for the owner's decision or
+    /// that the owner has discarded, so that they take no space in the store.
     fn seed(&mut self) -> Result<()> {
         let (state, volumes) = (self.store.state(), &self.paths.volumes);
         if self.has_seeded || !state.ahead {
@@ -210,7 +219,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Drops the copies that a rejoin or a rewind saved, if a `resync` is ordered. A `resync` discards all data of this member, so it also frees a store that is full of such copies.
+    /// Drops the copies that a rejoin or a rewind saved, if a `resync` is ordered. A `resync`
+    /// discards all data of this member, so it also frees a store that is full of such copies.
     fn release_replaced_files(&mut self) -> Result<()> {
         let order = orders::unused_discard(&self.paths, self.store.state().discarded);
         if order.is_none_or(|epoch| orders::saves(&self.paths, epoch)) {
@@ -231,12 +241,13 @@ impl Follower {
         Ok(())
     }
 
-    /// Validates a copy and makes the volumes equal to it. After a failure, the volumes return to the last good
-    /// copy. The error names the first file that the copy lacks. Such a copy is restored only if that file is unreadable, and
-    /// the volumes have no older version of it.
+    /// Validates a copy and makes the volumes equal to it. After a failure, the volumes return to
+    /// the last good copy. The error names the first file that the copy lacks. Such a copy is
+    /// restored only if that file is unreadable, and the volumes have no older version of it.
     pub fn restore(&mut self, copy: Received) -> Result<()> {
         let delivery = self.delivered.take_if(|delivery| delivery.copy == copy);
-        // If another `Follower` transferred the copy, its position is unknown. It gets the start position, which descends from no other copy.
+        // If another `Follower` transferred the copy, its position is unknown. It gets the start
+        // position, which descends from no other copy.
         let delivery = delivery.unwrap_or_else(|| Delivery {
             copy,
             position: Some(Position::start(copy.dataset)),
@@ -292,13 +303,15 @@ impl Follower {
         self.store.state().listed()
     }
 
-    /// Whether the restored copy lacks an unreadable file. Stopping the application would not close such a gap.
+    /// Whether the restored copy lacks an unreadable file. Stopping the application would not close
+    /// such a gap.
     pub(crate) fn lacks_unreadable_file(&self) -> bool {
         let gaps = self.store.state().gaps;
         !gaps.is_empty() && !gaps.is_busy
     }
 
-    /// Returns the time of the copy in the volumes, which contains all earlier writes. Returns `None` if the volumes hold no copy.
+    /// Returns the time of the copy in the volumes, which contains all earlier writes. Returns
+    /// `None` if the volumes hold no copy.
     #[must_use]
     pub fn as_of(&self) -> Option<SystemTime> {
         let state = self.store.state();
@@ -312,11 +325,13 @@ impl Follower {
         apply::resume(&mut self.store, &self.paths.volumes)
     }
 
-    /// Removes unused snapshots, prunes and repairs the store, as the `outcome` of a copy requires. An error here is only logged.
+    /// Removes unused snapshots, prunes and repairs the store, as the `outcome` of a copy requires.
+    /// An error here is only logged.
     pub(crate) fn tidy(&mut self, outcome: &Result<()>) {
         let unpinned = self.pin.lock_if_unused();
         let cause = outcome.as_ref().err().and_then(problem::cause);
-        // A pin for a rehearsal blocks the cleanup, unless the store is full or damaged: the next copy matters more than a rehearsal.
+        // A pin for a rehearsal blocks the cleanup, unless the store is full or damaged: the next
+        // copy matters more than a rehearsal.
         if unpinned.is_none() && !matches!(cause, Some(Cause::StoreFull | Cause::Damaged)) {
             return;
         }

@@ -1,10 +1,12 @@
-//! Gaps: the files that a copy lacks. A follower reports the first gap, and never fills a gap with a file from an earlier copy.
+//! Gaps: the files that a copy lacks. A follower reports the first gap, and never fills a gap with
+//! a file from an earlier copy.
 
 use std::{collections::BTreeSet, fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of gaps that a copy lists by path. A follower does not restore a copy with more gaps.
+/// The maximum number of gaps that a copy lists by path. A follower does not restore a copy with
+/// more gaps.
 const MAX_PATHS: usize = 1_000;
 /// The number of trailing characters of a path that a message shows.
 const SHOWN_CHARS: usize = 120;
@@ -16,7 +18,8 @@ pub(crate) struct Gaps {
     paths: BTreeSet<String>,
     /// Whether files that `paths` does not name may be left out.
     is_open_ended: bool,
-    /// Whether a file was left out because it kept changing or moving. The copy then lacks recent writes.
+    /// Whether a file was left out because it kept changing or moving. The copy then lacks recent
+    /// writes.
     pub is_busy: bool,
     /// The path and the cause of the first gap, for messages.
     first: Option<String>,
@@ -32,7 +35,9 @@ impl Gaps {
         self.is_open_ended || self.paths.contains(&*path.to_string_lossy())
     }
 
-    /// Whether a follower may restore the copy. A database does not open if its constantly changing log is missing, or if one of its files is older than the others. So the copy may lack only unreadable entries of which the volumes have no version.
+    /// Whether a follower may restore the copy. A database does not open if its constantly changing
+    /// log is missing, or if one of its files is older than the others. So the copy may lack only
+    /// unreadable entries of which the volumes have no version.
     pub(crate) fn may_replace(&self, volumes: &Path) -> bool {
         let exists = |path: &String| volumes.join(path).symlink_metadata().is_ok();
         !self.is_busy && !self.is_open_ended && !self.paths.iter().any(exists)
@@ -58,7 +63,8 @@ impl Gaps {
         self.add(path, "it changed during each read");
     }
 
-    /// Records a file that moved during the scan. Its former path is unknown, so any entry may be missing.
+    /// Records a file that moved during the scan. Its former path is unknown, so any entry may be
+    /// missing.
     pub(crate) fn add_moving(&mut self, path: &Path) {
         (self.is_busy, self.is_open_ended) = (true, true);
         self.add(path, "files moved during each scan");

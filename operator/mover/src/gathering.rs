@@ -1,6 +1,9 @@
 //! Shares one pause among all followers that request a copy at about the same time.
 //!
-//! Each request registers as a [`Seat`], and waits for a pause after its first pass. The request that gets the [`Turn`] runs the pause, and the other waiting requests, the *riders*, share the result. Among siblings, the first mover chooses the riders, so that all sets of a follower are copied at the same point in time.
+//! Each request registers as a [`Seat`], and waits for a pause after its first pass. The request
+//! that gets the [`Turn`] runs the pause, and the other waiting requests, the *riders*, share the
+//! result. Among siblings, the first mover chooses the riders, so that all sets of a follower are
+//! copied at the same point in time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -50,7 +53,8 @@ struct Request {
     sent: Option<AtRest>,
     /// Whether the siblings have also completed their first passes for this request.
     is_ready: bool,
-    /// The results of the pauses that this request may share, each with the round that ran the pause.
+    /// The results of the pauses that this request may share, each with the round that ran the
+    /// pause.
     given: Vec<(Option<Id>, Outcome)>,
 }
 
@@ -121,7 +125,8 @@ fn passes_of(requests: &[Arc<Mutex<Request>>]) -> Vec<AtRest> {
 }
 
 impl Seat<'_> {
-    /// Returns a [`Moment`] from after the first pass `sent`, by running a pause or by sharing the pause of another request. An error from `go_on` aborts the wait.
+    /// Returns a [`Moment`] from after the first pass `sent`, by running a pause or by sharing the
+    /// pause of another request. An error from `go_on` aborts the wait.
     pub(crate) fn moment(
         self,
         sent: AtRest,
@@ -176,7 +181,8 @@ impl Seat<'_> {
             riders = gathering.waiting(|request| request.is_ready && request.given.is_empty());
         }
         part.meet(Step::Measured, &go_on)?;
-        // Every request that the first mover chose as a rider has been waiting in this mover since before `Step::Measured`.
+        // Every request that the first mover chose as a rider has been waiting in this mover since
+        // before `Step::Measured`.
         if !part.is_first() {
             riders = gathering.waiting(is_seated);
         }

@@ -1,4 +1,5 @@
-//! Mutual authentication by an HMAC challenge-response over the shared secret, and the keys of the connection.
+//! Mutual authentication by an HMAC challenge-response over the shared secret, and the keys of the
+//! connection.
 
 use std::{
     fs::File,
@@ -30,7 +31,9 @@ const PRIMARY: &[u8] = b"primary";
 /// The labels of the keys. Unlike the proofs, the keys are never sent.
 const TO_PRIMARY: &[u8] = b"key to the primary";
 const TO_FOLLOWER: &[u8] = b"key to the follower";
-/// The nonce prefix by which a mover announces that it encrypts. An earlier release treats the prefix as random bytes. Both proofs cover both nonces, so a man in the middle cannot remove the prefix.
+/// The nonce prefix by which a mover announces that it encrypts. An earlier release treats the
+/// prefix as random bytes. Both proofs cover both nonces, so a man in the middle cannot remove the
+/// prefix.
 const ENCRYPTS: &[u8] = b"encrypts";
 
 /// The nonce suffix by which a follower announces that it only probes whether the primary answers.
@@ -56,12 +59,14 @@ pub(crate) fn read_secret(path: &Path) -> Result<hmac::Key> {
     Ok(hmac::Key::new(hmac::HMAC_SHA256, secret.trim_ascii()))
 }
 
-/// Runs the follower's side of the handshake. Returns `None` if the primary's release does not encrypt.
+/// Runs the follower's side of the handshake. Returns `None` if the primary's release does not
+/// encrypt.
 pub(crate) fn as_follower(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
     follow(stream, secret, nonce()?)
 }
 
-/// Runs the primary's side of the handshake. Returns `None` if the follower's release does not encrypt.
+/// Runs the primary's side of the handshake. Returns `None` if the follower's release does not
+/// encrypt.
 pub(crate) fn as_primary(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
     lead(stream, secret, nonce()?)
 }
@@ -97,7 +102,8 @@ fn lead(mut stream: &TcpStream, secret: &hmac::Key, own: Token) -> Result<Option
     stream.write_all(&own)?;
     let proof: Token = read(&mut reader)?;
     if hmac::verify(secret, &transcript(FOLLOWER, &challenge, &own), &proof).is_err() {
-        // An all-zero proof tells the follower that the secrets differ, and gives an attacker no data from which to guess the secret.
+        // An all-zero proof tells the follower that the secrets differ, and gives an attacker no
+        // data from which to guess the secret.
         stream.write_all(&Token::default())?;
         return Err(anyhow!("the follower has another secret"));
     }

@@ -1,4 +1,5 @@
-//! The identity of the data in a volume, which tells whether one copy continues (descends from) another copy. The comparison needs no clock and no ledger.
+//! The identity of the data in a volume, which tells whether one copy continues (descends from)
+//! another copy. The comparison needs no clock and no ledger.
 
 use std::{collections::BTreeSet, ffi::OsStr, os::unix::ffi::OsStrExt, time::SystemTime};
 
@@ -6,12 +7,14 @@ use ring::digest;
 use rustic_core::Id;
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of branches in a position. It keeps a marker below 2 KiB, half of the space for extended attributes in ext4.
+/// The maximum number of branches in a position. It keeps a marker below 2 KiB, half of the space
+/// for extended attributes in ext4.
 const MAX_BRANCHES: usize = 48;
 
 /// A point in the history of a dataset.
 ///
-/// A primary numbers its copies. Each process of a primary starts a new branch, so volumes that were restored from a backup never repeat a position.
+/// A primary numbers its copies. Each process of a primary starts a new branch, so volumes that
+/// were restored from a backup never repeat a position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub dataset: Id,
@@ -41,7 +44,8 @@ impl Position {
         self.dataset == earlier.dataset && earlier.branches.last().is_none_or(is_on_the_way)
     }
 
-    /// Returns the position of the copy `number` on `branch`. `branch` is either the last branch or a new branch that starts at this position.
+    /// Returns the position of the copy `number` on `branch`. `branch` is either the last branch or
+    /// a new branch that starts at this position.
     pub(crate) fn at(&self, branch: u32, number: u64) -> Self {
         let mut branches = self.branches.clone();
         branches.pop_if(|(last, _)| *last == branch);
@@ -70,7 +74,8 @@ pub(crate) enum Content {
 pub(crate) struct Identity {
     pub position: Position,
     pub content: Content,
-    /// The hashed names of the volumes that have this marker. A volume of another name is a new claim, not a replaced claim.
+    /// The hashed names of the volumes that have this marker. A volume of another name is a new
+    /// claim, not a replaced claim.
     pub volumes: BTreeSet<u32>,
 }
 
@@ -87,7 +92,8 @@ impl Identity {
     }
 }
 
-/// Hashes a claim's name for the marker. A name may have 253 characters, and 16 such names would not fit into a marker.
+/// Hashes a claim's name for the marker. A name may have 253 characters, and 16 such names would
+/// not fit into a marker.
 pub(crate) fn name_hash(name: &OsStr) -> u32 {
     let hash = digest::digest(&digest::SHA256, name.as_bytes());
     u32::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default())

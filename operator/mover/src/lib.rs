@@ -1,13 +1,18 @@
 //! Copies volumes from a primary cluster to its followers.
 //!
-//! A follower dials the primary, and both prove that they know the secret, which also keys the connection. The primary then backs its
-//! volumes up into the follower's restic repository. The follower validates the complete copy and restores it into its own volumes.
+//! A follower dials the primary, and both prove that they know the secret, which also keys the
+//! connection. The primary then backs its volumes up into the follower's restic repository. The
+//! follower validates the complete copy and restores it into its own volumes.
 //!
-//! Each volume carries a marker with its position in the history of the data. A primary serves only volumes whose markers show that they were not replaced. A follower overwrites a volume only with a copy that descends from the volume's position.
+//! Each volume carries a marker with its position in the history of the data. A primary serves only
+//! volumes whose markers show that they were not replaced. A follower overwrites a volume only with
+//! a copy that descends from the volume's position.
 //!
-//! If the volumes are on several nodes, each cluster has several movers, called siblings, which copy the volumes together.
+//! If the volumes are on several nodes, each cluster has several movers, called siblings, which
+//! copy the volumes together.
 //!
-//! `restic --repo STORE/repository restore latest` reads a follower's store with the password `hanse`.
+//! `restic --repo STORE/repository restore latest` reads a follower's store with the password
+//! `hanse`.
 
 #![allow(
     clippy::disallowed_methods,
@@ -100,7 +105,8 @@ use crate::{
 
 /// Runs the mover. It blocks, and returns only if it cannot start.
 ///
-/// It handles no signals. The caller may exit the process at any moment: the next start finishes an interrupted restore.
+/// It handles no signals. The caller may exit the process at any moment: the next start finishes an
+/// interrupted restore.
 pub fn run(mut arguments: Arguments) -> Result<()> {
     let mut _follows = None;
     if arguments.role == Role::Idle {
@@ -119,7 +125,8 @@ pub fn run(mut arguments: Arguments) -> Result<()> {
     run_with(arguments, listener, siblings.as_ref())
 }
 
-/// Starts the listener for this mover's siblings. Returns `None` for a workload of an earlier edition of the specification, which has only one mover.
+/// Starts the listener for this mover's siblings. Returns `None` for a workload of an earlier
+/// edition of the specification, which has only one mover.
 fn siblings(paths: &Paths) -> Result<Option<Arc<Siblings>>> {
     let Ok(own) = env::var("HANSE_MOVER_SET") else {
         return Ok(None);
@@ -134,7 +141,8 @@ fn siblings(paths: &Paths) -> Result<Option<Arc<Siblings>>> {
     Siblings::start(own, is_shared, paths.clone(), listener).map(Some)
 }
 
-/// Blocks until a primary serves exactly the volumes that are mounted here. This function runs before the application's containers, so that the application never starts on a replaced volume.
+/// Blocks until a primary serves exactly the volumes that are mounted here. This function runs
+/// before the application's containers, so that the application never starts on a replaced volume.
 pub fn await_volumes(paths: &Paths) {
     let mut logged = String::new();
     while let Err(error) = source::check_served(paths) {

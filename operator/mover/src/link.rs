@@ -1,5 +1,5 @@
-//! Frames over an authenticated connection. A frame is the lengths of its header and body as big-endian `u32`, a JSON header
-//! and a body of bytes. A frame without a header is a keepalive.
+//! Frames over an authenticated connection. A frame is the lengths of its header and body as
+//! big-endian `u32`, a JSON header and a body of bytes. A frame without a header is a keepalive.
 
 use std::{
     io::{self, BufWriter, Read, Write},
@@ -23,9 +23,11 @@ use crate::{
     handshake::Session,
 };
 
-/// The size limit of a header. The largest real header is a failure's reason of a few hundred characters.
+/// The size limit of a header. The largest real header is a failure's reason of a few hundred
+/// characters.
 const MAX_HEADER_BYTES: usize = 16 << 10;
-/// The size limit of a body. A pack has 8 MiB plus one blob. The largest blob is a directory, at about 60 compressed bytes for each of a million entries.
+/// The size limit of a body. A pack has 8 MiB plus one blob. The largest blob is a directory, at
+/// about 60 compressed bytes for each of a million entries.
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
 /// The silence after which a peer counts as dead.
 const SILENCE: Duration = Duration::from_secs(10);
@@ -36,7 +38,8 @@ type Frame = (Vec<u8>, Vec<u8>);
 type Reader = Box<dyn Read + Send>;
 type Writer = Box<dyn Write + Send>;
 
-/// A connection with a thread that reads frames and a thread that sends keepalives. Dropping the link ends both threads.
+/// A connection with a thread that reads frames and a thread that sends keepalives. Dropping the
+/// link ends both threads.
 pub(crate) struct Link {
     stream: TcpStream,
     writer: Arc<Mutex<BufWriter<Writer>>>,
@@ -108,7 +111,8 @@ impl Link {
         self.broken.load(Ordering::SeqCst)
     }
 
-    /// Waits for the peer to close: closing first could reset the connection before the peer has read the last frame.
+    /// Waits for the peer to close: closing first could reset the connection before the peer has
+    /// read the last frame.
     pub(crate) fn linger(&self) {
         _ = self.frames.lock().recv_timeout(SILENCE);
     }

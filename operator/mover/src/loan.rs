@@ -1,6 +1,8 @@
-//! A follower lends its newest copy to a rehearsal, whose pod restores it into new volumes. The follower goes on copying meanwhile.
+//! A follower lends its newest copy to a rehearsal, whose pod restores it into new volumes. The
+//! follower goes on copying meanwhile.
 //!
-//! The operator first asks each mover of the member to pin its copy, and compares the times of the copies. So all volumes are from the same point in time.
+//! The operator first asks each mover of the member to pin its copy, and compares the times of the
+//! copies. So all volumes are from the same point in time.
 
 use std::{
     net::{SocketAddr, TcpListener, TcpStream},
@@ -33,10 +35,12 @@ use crate::{
     store, volume,
 };
 
-/// A pin expires after this time without a read. The rehearsal needs the time to provision and attach new volumes.
+/// A pin expires after this time without a read. The rehearsal needs the time to provision and
+/// attach new volumes.
 const PINNED_FOR: Duration = Duration::from_mins(10);
 
-/// The maximum number of open connections. A rehearsal has one pod for each mover, and unauthenticated peers must not exhaust the threads.
+/// The maximum number of open connections. A rehearsal has one pod for each mover, and
+/// unauthenticated peers must not exhaust the threads.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The lender's first message. The borrower then calls the repository, as a primary does.
@@ -57,7 +61,8 @@ fn millis(time: SystemTime) -> u128 {
 pub(crate) struct Pin(Mutex<Option<(Received, Instant)>>);
 
 impl Pin {
-    /// Returns a guard that allows a prune, or `None` while a copy is pinned. No copy can be pinned while the guard is held.
+    /// Returns a guard that allows a prune, or `None` while a copy is pinned. No copy can be pinned
+    /// while the guard is held.
     pub(crate) fn lock_if_unused(&self) -> Option<MutexGuard<'_, Option<(Received, Instant)>>> {
         let mut pinned = self.0.lock();
         pinned.take_if(|(_, used)| used.elapsed() > PINNED_FOR);
@@ -157,7 +162,8 @@ impl Lender {
     }
 }
 
-/// Restores a pinned copy from the follower at `source` into the empty volumes. The copy must have the time `as_of_ms`.
+/// Restores a pinned copy from the follower at `source` into the empty volumes. The copy must have
+/// the time `as_of_ms`.
 pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
     ensure_unused(&paths.volumes)?;
     let secret = handshake::read_secret(&paths.secret_file)?;
@@ -196,7 +202,8 @@ pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
     Ok(())
 }
 
-/// Fails if a volume has files or a marker. A new claim may be bound to a used static volume, or to the follower's own directory if the storage class derives the path from the claim's name.
+/// Fails if a volume has files or a marker. A new claim may be bound to a used static volume, or to
+/// the follower's own directory if the storage class derives the path from the claim's name.
 fn ensure_unused(volumes: &Path) -> Result<()> {
     for volume in volume::list(volumes)? {
         ensure!(
@@ -208,7 +215,8 @@ fn ensure_unused(volumes: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Dials `source` with retries, because the enforcement of `NetworkPolicies` admits a new pod only after a short delay.
+/// Dials `source` with retries, because the enforcement of `NetworkPolicies` admits a new pod only
+/// after a short delay.
 fn dial_patiently(source: &str) -> Result<TcpStream> {
     let began = Instant::now();
     loop {

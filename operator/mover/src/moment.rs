@@ -1,7 +1,8 @@
 //! A point-in-time copy, for which the application is paused (`data.consistency: Paused`).
 //!
-//! A first pass sends the files [at rest](crate::at_rest). In the pause, the mover lists all entries and [captures](crate::capture) the other
-//! files in its store. The second pass sends that list and these files. So the pause waits for no network.
+//! A first pass sends the files [at rest](crate::at_rest). In the pause, the mover lists all
+//! entries and [captures](crate::capture) the other files in its store. The second pass sends that
+//! list and these files. So the pause waits for no network.
 
 use std::{
     fs::File,
@@ -19,7 +20,8 @@ use tempfile::TempPath;
 
 use crate::{backend::to_rustic, gaps::Gaps, scan::Scan};
 
-/// A file that changed this recently is likely to change again before the pause, so the first pass leaves it out.
+/// A file that changed this recently is likely to change again before the pause, so the first pass
+/// leaves it out.
 pub(crate) const AT_REST_AFTER: SignedDuration = SignedDuration::from_secs(2);
 
 pub(crate) const STORE_IS_FULL: &str =
@@ -35,7 +37,8 @@ pub(crate) struct Moment {
 pub(crate) struct Captured {
     pub path: PathBuf,
     pub node: Node,
-    /// The location of the captured content. `None` for a file that the first pass has sent, and for an entry without content.
+    /// The location of the captured content. `None` for a file that the first pass has sent, and
+    /// for an entry without content.
     pub stored: Option<Stored>,
 }
 
@@ -115,7 +118,8 @@ impl ReadSourceOpen for Content {
 }
 
 impl Content {
-    /// Records a read error as a gap, because rustic skips a file that it cannot read. Drops the errno, so that a failure of the store never counts as a deleted file.
+    /// Records a read error as a gap, because rustic skips a file that it cannot read. Drops the
+    /// errno, so that a failure of the store never counts as a deleted file.
     fn note(&self, error: &io::Error) -> io::Error {
         let error = io::Error::other(error.to_string());
         self.scan.note(&self.path, &error);

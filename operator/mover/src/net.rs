@@ -13,7 +13,8 @@ use std::{
 
 /// The timeout for a TCP connect, with room for two lost SYN packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay after a failed `accept`, so that a lack of file descriptors does not cause a busy loop.
+/// The delay after a failed `accept`, so that a lack of file descriptors does not cause a busy
+/// loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A non-blocking semaphore with `limit` slots.

@@ -10,7 +10,8 @@ use crate::gaps::Gaps;
 /// The maximum number of copies that are kept for each reason other than the schedule.
 const MAX_PINNED: usize = 3;
 
-/// How long a `BeforeRemoval` copy is kept. Data that a user has deleted must eventually leave the store too.
+/// How long a `BeforeRemoval` copy is kept. Data that a user has deleted must eventually leave the
+/// store too.
 const REMOVAL_KEPT_FOR: Duration = Duration::from_hours(24 * 7);
 
 const HOUR: u64 = 3_600;
@@ -30,7 +31,8 @@ pub(crate) enum Reason {
     Schedule,
     /// The next copy had less than half as many files as this copy.
     BeforeRemoval,
-    /// A rejoin or a rewind has replaced these files in the volumes. This may be their only copy, so it is not evicted from a full store.
+    /// A rejoin or a rewind has replaced these files in the volumes. This may be their only copy,
+    /// so it is not evicted from a full store.
     Replaced,
 }
 
@@ -64,7 +66,8 @@ pub(crate) fn seconds(time: SystemTime) -> u64 {
     since.map_or(0, |since| since.as_secs())
 }
 
-/// Drops the copies that no rule keeps. `older` has the oldest copy first, and `now` is in seconds since 1970.
+/// Drops the copies that no rule keeps. `older` has the oldest copy first, and `now` is in seconds
+/// since 1970.
 pub(crate) fn thin_out(older: &mut Vec<Older>, retention: Retention, now: u64) {
     let mut last = retention.last;
     let mut periods = [
@@ -94,7 +97,8 @@ fn take_one(left: &mut usize) -> bool {
     had_one
 }
 
-/// Evicts the oldest evictable copy other than `needed`, to make room for a new copy. Copies with the reason `Schedule` are evicted first.
+/// Evicts the oldest evictable copy other than `needed`, to make room for a new copy. Copies with
+/// the reason `Schedule` are evicted first.
 pub(crate) fn give_way(older: &mut Vec<Older>, needed: Option<Id>) {
     let oldest = |reason| {
         older

@@ -1,4 +1,5 @@
-//! Reads a mover's orders: the workload's settings, and the ledger's decisions about its volumes. The operator writes each order as a key of the mover's Secret, beside the password.
+//! Reads a mover's orders: the workload's settings, and the ledger's decisions about its volumes.
+//! The operator writes each order as a key of the mover's Secret, beside the password.
 
 use std::{
     fs, io,
@@ -30,7 +31,8 @@ pub(crate) fn expects_data(paths: &Paths) -> bool {
     read(paths, "expect").is_some()
 }
 
-/// Returns the epoch of the owner's order to discard this follower's files, or `None` if that epoch is `used`.
+/// Returns the epoch of the owner's order to discard this follower's files, or `None` if that epoch
+/// is `used`.
 pub(crate) fn unused_discard(paths: &Paths, used: Option<u64>) -> Option<u64> {
     let epoch = read(paths, "discard")?.trim().parse().ok();
     epoch.filter(|_| epoch != used)
@@ -46,7 +48,8 @@ pub(crate) fn pauses(paths: &Paths) -> bool {
     read(paths, "pause").is_some()
 }
 
-/// Whether a follower saves its files before it carries out the discard order with the epoch `discard`.
+/// Whether a follower saves its files before it carries out the discard order with the epoch
+/// `discard`.
 pub(crate) fn saves(paths: &Paths, discard: u64) -> bool {
     read(paths, "save").is_some_and(|epoch| epoch.trim().parse() == Ok(discard))
 }
@@ -58,7 +61,8 @@ pub(crate) fn replaced(paths: &Paths) -> Option<SystemTime> {
     ))
 }
 
-/// Returns the retention rules for older copies. An unreadable setting is an error, so that it causes no copy to be removed.
+/// Returns the retention rules for older copies. An unreadable setting is an error, so that it
+/// causes no copy to be removed.
 pub(crate) fn retention(paths: &Paths) -> Result<Retention> {
     match fs::read(paths.secret_file.with_file_name("keep")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Retention::default()),

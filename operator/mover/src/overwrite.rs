@@ -1,4 +1,5 @@
-//! The checks before a follower overwrites its volumes: the offered copy must descend from the data in the volumes.
+//! The checks before a follower overwrites its volumes: the offered copy must descend from the data
+//! in the volumes.
 
 use std::{fmt, path::Path, time::SystemTime};
 
@@ -14,7 +15,8 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(crate) struct Offer<'a> {
     pub position: &'a Position,
-    /// Whether the primary sent a position. A primary of a release without markers sends only its dataset.
+    /// Whether the primary sent a position. A primary of a release without markers sends only its
+    /// dataset.
     pub has_history: bool,
 }
 
@@ -31,7 +33,8 @@ pub(crate) fn check(volumes: &Path, offer: Offer<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The error context for a refusal to overwrite that only the owner can overrule, not an automatic rejoin.
+/// The error context for a refusal to overwrite that only the owner can overrule, not an automatic
+/// rejoin.
 #[derive(Debug)]
 pub(crate) struct AwaitsOwner;
 
@@ -41,7 +44,8 @@ impl fmt::Display for AwaitsOwner {
     }
 }
 
-/// Fails unless the volumes hold only writes whose loss a failover has reported: writes to the same dataset before `replaced`.
+/// Fails unless the volumes hold only writes whose loss a failover has reported: writes to the same
+/// dataset before `replaced`.
 pub(crate) fn check_rejoin(
     volumes: &Path,
     offer: Offer<'_>,

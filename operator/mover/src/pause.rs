@@ -1,7 +1,9 @@
-//! Pauses the application. The mover and the fences of the application's pods share a node, and communicate through two file locks in the store.
+//! Pauses the application. The mover and the fences of the application's pods share a node, and
+//! communicate through two file locks in the store.
 //!
-//! The mover locks [`REQUEST`] while it wants the pause. Each fence holds [`RUNNING`] shared while its processes may run, so the mover's
-//! exclusive lock on that file proves that all of them have stopped. The kernel frees the locks of a mover that dies.
+//! The mover locks [`REQUEST`] while it wants the pause. Each fence holds [`RUNNING`] shared while
+//! its processes may run, so the mover's exclusive lock on that file proves that all of them have
+//! stopped. The kernel frees the locks of a mover that dies.
 
 use std::{
     fs::{self, File, Permissions},
@@ -23,16 +25,20 @@ use crate::{
 const REQUEST: &str = "pause.request";
 const RUNNING: &str = "pause.running";
 
-/// The longest pause. A liveness probe with default settings needs three times as long to restart a container.
+/// The longest pause. A liveness probe with default settings needs three times as long to restart a
+/// container.
 pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// After a pause the application runs this many times as long, so that it is stopped for at most a fifth of the time.
+/// After a pause the application runs this many times as long, so that it is stopped for at most a
+/// fifth of the time.
 const REST_FACTOR: u32 = 4;
 
-/// The factors that replace `REST_FACTOR` after one, two, three and more consecutive failed pauses, which stop the application without producing a copy.
+/// The factors that replace `REST_FACTOR` after one, two, three and more consecutive failed pauses,
+/// which stop the application without producing a copy.
 const REST_FACTORS_WHILE_FAILING: [u32; 4] = [REST_FACTOR, 60, 180, 360];
 
-/// The fraction of a pause's time limit that the dry run may take. The remainder is for stopping the processes and for the newest writes.
+/// The fraction of a pause's time limit that the dry run may take. The remainder is for stopping
+/// the processes and for the newest writes.
 const REHEARSED_SHARE: f32 = 0.8;
 
 /// The poll interval of a request that waits for its turn to pause.
@@ -53,7 +59,8 @@ pub trait Pausable {
     fn resume(&self);
 }
 
-/// Runs in a fence, and stops `pod` whenever the mover requests a pause. The fence ends each pause after ten seconds, whatever the mover does.
+/// Runs in a fence, and stops `pod` whenever the mover requests a pause. The fence ends each pause
+/// after ten seconds, whatever the mover does.
 pub fn obey_pauses(store: &Path, pod: &impl Pausable) -> ! {
     obey_pauses_up_to(MAX_PAUSE, store, pod)
 }
@@ -169,7 +176,8 @@ impl Pauses {
         self.rest(self.last.lock())
     }
 
-    /// Like [`Self::turn`], but returns early once `given` returns the result of another request's pause. If `leads` is false, waits only for the end of the current pause.
+    /// Like [`Self::turn`], but returns early once `given` returns the result of another request's
+    /// pause. If `leads` is false, waits only for the end of the current pause.
     pub(crate) fn turn_unless<T>(
         &self,
         given: impl Fn() -> Option<T>,
@@ -207,7 +215,8 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Runs `work` as the dry run of a pause, and passes it the time limit. After a failure, no pause begins, and the next dry run waits for a cooldown too.
+    /// Runs `work` as the dry run of a pause, and passes it the time limit. After a failure, no
+    /// pause begins, and the next dry run waits for a cooldown too.
     pub(crate) fn rehearse(&mut self, work: impl FnOnce(Duration) -> Result<()>) -> Result<()> {
         let began = Instant::now();
         let outcome = work(self.limit.mul_f32(REHEARSED_SHARE)).context(NoMoment::Refused);
@@ -254,7 +263,8 @@ impl Turn<'_> {
     }
 }
 
-/// Requests a pause, and waits until all fences have stopped their pods. The application stays stopped until the returned files are closed.
+/// Requests a pause, and waits until all fences have stopped their pods. The application stays
+/// stopped until the returned files are closed.
 fn stop(store: &Path, pause: &Pause) -> Result<[File; 2]> {
     let (running, request) = (open(store, RUNNING)?, open(store, REQUEST)?);
     let token: Token = random()?;

@@ -37,17 +37,23 @@ use crate::{
     volume,
 };
 
-/// The maximum number of followers that are served at once. Each follower takes the memory of several packs.
+/// The maximum number of followers that are served at once. Each follower takes the memory of
+/// several packs.
 const MAX_FOLLOWERS: usize = 10;
-/// The maximum number of open connections: the followers, and room for peers that never finish a handshake.
+/// The maximum number of open connections: the followers, and room for peers that never finish a
+/// handshake.
 const MAX_CONNECTIONS: usize = 64;
-/// The maximum number of passes for one copy while files keep changing or moving. Each further pass reads only the changed files.
+/// The maximum number of passes for one copy while files keep changing or moving. Each further pass
+/// reads only the changed files.
 const MAX_PASSES: usize = 4;
-/// If a first pass is shorter than this time, a pause can capture the files that changed during the pass.
+/// If a first pass is shorter than this time, a pause can capture the files that changed during the
+/// pass.
 const SHORT_PASS: Duration = Duration::from_secs(30);
-/// If a directory has more entries than this number, the primary serves one follower at a time. A pass holds up to 1.7 KB for each entry of a directory.
+/// If a directory has more entries than this number, the primary serves one follower at a time. A
+/// pass holds up to 1.7 KB for each entry of a directory.
 const LARGE_DIRECTORY: usize = 50_000;
-/// The timeout for the lock `Served::turn`, so that a slow follower does not block the copies for the other followers.
+/// The timeout for the lock `Served::turn`, so that a slow follower does not block the copies for
+/// the other followers.
 const TURN_PATIENCE: Duration = Duration::from_mins(2);
 
 /// A primary that serves followers until the process ends.
@@ -70,8 +76,8 @@ struct Served {
 }
 
 impl Primary {
-    /// Finishes an interrupted restore, takes over the volumes, and serves followers in the background. Fails for volumes that were
-    /// replaced by empty, older or other volumes.
+    /// Finishes an interrupted restore, takes over the volumes, and serves followers in the
+    /// background. Fails for volumes that were replaced by empty, older or other volumes.
     pub fn start(paths: Paths, listen: SocketAddr) -> Result<Self> {
         Self::start_with(paths, listen, None, None, pause::MAX_PAUSE)
     }
@@ -115,7 +121,8 @@ impl Primary {
         self.address
     }
 
-    /// Fails if a volume was replaced since the primary took it over, unless the owner has accepted the replacement.
+    /// Fails if a volume was replaced since the primary took it over, unless the owner has accepted
+    /// the replacement.
     pub(crate) fn check(&self) -> Result<()> {
         let mut source = self.served.source.lock();
         if source.check().is_err() {
@@ -222,7 +229,9 @@ impl Copying<'_> {
         match snapshots {
             // The application has ended before the last copy of a handover.
             _ if self.request.is_last => self.live(),
-            // This mover cannot pause the writers of a shared set. It copies after the siblings have captured, so its files are no older than the files of the other sets, which may refer to them.
+            // This mover cannot pause the writers of a shared set. It copies after the siblings
+            // have captured, so its files are no older than the files of the other sets, which may
+            // refer to them.
             _ if pauses && is_shared => {
                 part.meet(Step::Captured, || self.check_link())?;
                 self.live()
@@ -233,7 +242,8 @@ impl Copying<'_> {
         }
     }
 
-    /// Runs `capture` in a pause that ends only once all siblings have captured too, so that all sets are copied at the same point in time.
+    /// Runs `capture` in a pause that ends only once all siblings have captured too, so that all
+    /// sets are copied at the same point in time.
     fn in_a_pause<T>(
         &self,
         mut part: Part<'_>,
@@ -323,7 +333,8 @@ impl Copying<'_> {
         })
     }
 
-    /// Makes a copy from `VolumeSnapshot` objects. With a `part`, the snapshots are taken during a pause.
+    /// Makes a copy from `VolumeSnapshot` objects. With a `part`, the snapshots are taken during a
+    /// pause.
     fn of_snapshots(
         &self,
         snapshots: &Snapshots,
@@ -348,7 +359,8 @@ impl Copying<'_> {
         })
     }
 
-    /// Runs the first pass of a paused copy. Repeats a long pass, because the pause has to spool every file that has changed since the pass began.
+    /// Runs the first pass of a paused copy. Repeats a long pass, because the pause has to spool
+    /// every file that has changed since the pass began.
     fn send_files_at_rest(&self) -> Result<(AtRest, Id)> {
         let (mut parent, mut passes) = (self.request.parent, 0);
         loop {

@@ -45,7 +45,8 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The primary could not make a point-in-time copy. The last copy of a handover needs neither a pause nor a snapshot, so the follower can still take over.
+/// The primary could not make a point-in-time copy. The last copy of a handover needs neither a
+/// pause nor a snapshot, so the follower can still take over.
 #[derive(Debug)]
 pub(crate) enum NoMoment {
     Pause,
@@ -71,7 +72,8 @@ impl fmt::Display for NoMoment {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Failure {
     reason: String,
-    /// Whether the error is a [`NoMoment`]. Older movers omit this field, and name that cause only at the start of `reason`.
+    /// Whether the error is a [`NoMoment`]. Older movers omit this field, and name that cause only
+    /// at the start of `reason`.
     lacks_moment: Option<bool>,
 }
 
@@ -98,7 +100,8 @@ pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
     error.downcast_ref().copied()
 }
 
-/// Adds a [`Cause`] to an error that has none: `full` if disk space ran out, and `otherwise` in all other cases.
+/// Adds a [`Cause`] to an error that has none: `full` if disk space ran out, and `otherwise` in all
+/// other cases.
 pub(crate) fn classify(error: anyhow::Error, full: Cause, otherwise: Cause) -> anyhow::Error {
     if cause(&error).is_some() {
         return error;

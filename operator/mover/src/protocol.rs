@@ -1,4 +1,6 @@
-//! The messages after the handshake. The primary sends an offer, the follower sends a request, and then the primary calls the follower's repository, one call at a time. No call deletes or overwrites a file.
+//! The messages after the handshake. The primary sends an offer, the follower sends a request, and
+//! then the primary calls the follower's repository, one call at a time. No call deletes or
+//! overwrites a file.
 
 use rustic_core::{FileType, Id, repofile::MasterKey};
 use serde::{Deserialize, Serialize};
@@ -29,7 +31,8 @@ pub(crate) enum Call {
         kind: FileType,
         id: Id,
     },
-    /// Ends the transfer. The snapshot contains every file except the gaps, which the call's body lists in JSON.
+    /// Ends the transfer. The snapshot contains every file except the gaps, which the call's body
+    /// lists in JSON.
     Complete {
         snapshot: Id,
         #[serde(default)]
@@ -53,10 +56,12 @@ pub(crate) struct Request {
     /// Whether this is the last copy of a handover, which must have no gap.
     #[serde(default)]
     pub is_last: bool,
-    /// Whether the follower understands the gaps of a copy. A release without markers would delete the files that the copy lacks.
+    /// Whether the follower understands the gaps of a copy. A release without markers would delete
+    /// the files that the copy lacks.
     #[serde(default)]
     pub keeps_gaps: bool,
-    /// The id of the round in which the follower's siblings also request copies from their primaries.
+    /// The id of the round in which the follower's siblings also request copies from their
+    /// primaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round: Option<Id>,
 }

@@ -1,4 +1,5 @@
-//! Reads a file that the application may be writing, and fails unless the bytes were the file's content at one moment.
+//! Reads a file that the application may be writing, and fails unless the bytes were the file's
+//! content at one moment.
 
 use std::{
     fs::{File, Metadata},
@@ -12,13 +13,16 @@ use twox_hash::XxHash3_128;
 
 use crate::store::CHUNK_BYTES;
 
-/// Two ticks of the kernel's clock at 100 Hz. A second write within a tick leaves the ctime as it is.
+/// Two ticks of the kernel's clock at 100 Hz. A second write within a tick leaves the ctime as it
+/// is.
 const FINE_TICK: SignedDuration = SignedDuration::from_millis(20);
 /// The tick for file systems whose timestamps have whole seconds.
 const COARSE_TICK: SignedDuration = SignedDuration::from_secs(2);
-/// A file that changed this recently is likely to change again, so its bytes are hashed for comparison with a second read.
+/// A file that changed this recently is likely to change again, so its bytes are hashed for
+/// comparison with a second read.
 const RECENT: Duration = Duration::from_secs(30);
-/// The maximum growth of a file during a read, so that the read ends even if the file grows faster than it is read.
+/// The maximum growth of a file during a read, so that the read ends even if the file grows faster
+/// than it is read.
 const MAX_GROWTH_BYTES: u64 = 256 << 20;
 
 pub(crate) fn ctime(found: &Metadata) -> Timestamp {
@@ -50,11 +54,13 @@ impl std::error::Error for Torn {}
 
 pub(crate) struct Reader {
     file: File,
-    /// The size that the snapshot records. restic restores a longer content, but pads a shorter content.
+    /// The size that the snapshot records. restic restores a longer content, but pads a shorter
+    /// content.
     size: u64,
     /// The ctime before the read; `None` if a write may leave it unchanged.
     ctime: Option<Timestamp>,
-    /// The hash of the bytes read so far. It need not be cryptographic, since the application owns the bytes.
+    /// The hash of the bytes read so far. It need not be cryptographic, since the application owns
+    /// the bytes.
     hash: Option<Box<XxHash3_128>>,
     offset: u64,
     has_ended: bool,
@@ -62,7 +68,8 @@ pub(crate) struct Reader {
 
 impl Reader {
     pub(crate) fn new(file: File, size: u64) -> io::Result<Self> {
-        // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next write changes the timestamps. A file system that cannot sync has no dirty pages.
+        // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next
+        // write changes the timestamps. A file system that cannot sync has no dirty pages.
         _ = file.sync_data();
         let (ctime, now) = (ctime(&file.metadata()?), Timestamp::now());
         await_writes(&file);
@@ -77,8 +84,9 @@ impl Reader {
         })
     }
 
-    /// Whether the bytes so far were the whole file when the read reached its end. That holds if the file has not changed, or if a
-    /// second read finds the same bytes, as it does after an append.
+    /// Whether the bytes so far were the whole file when the read reached its end. That holds if
+    /// the file has not changed, or if a second read finds the same bytes, as it does after an
+    /// append.
     fn is_whole(&mut self) -> io::Result<bool> {
         if self.offset < self.size {
             return Ok(false);
@@ -126,7 +134,8 @@ impl Read for Reader {
     }
 }
 
-/// Waits for a `write` call that is in progress. Such a call changed the ctime before its first byte, and holds the lock that this seek takes.
+/// Waits for a `write` call that is in progress. Such a call changed the ctime before its first
+/// byte, and holds the lock that this seek takes.
 fn await_writes(file: &File) {
     _ = rustix::fs::seek(file, rustix::fs::SeekFrom::Data(0));
 }

@@ -16,10 +16,12 @@ use crate::{
     store::{Target, archive},
 };
 
-/// The timeout for the reply of a follower that still sends keepalives. It allows for a write and an fsync on a stalling disk.
+/// The timeout for the reply of a follower that still sends keepalives. It allows for a write and
+/// an fsync on a stalling disk.
 pub(crate) const REPLY_PATIENCE: Duration = Duration::from_mins(2);
 
-/// Backs the `files` below `volumes` up into the repository of the follower that has sent `request`.
+/// Backs the `files` below `volumes` up into the repository of the follower that has sent
+/// `request`.
 pub(crate) fn send<S>(
     link: &Arc<Link>,
     request: &Request,
@@ -46,9 +48,11 @@ pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
 
 pub(crate) struct Remote {
     link: Arc<Link>,
-    /// Whether every call so far has received its reply. The lock gives each call exclusive use of the link until the reply arrives.
+    /// Whether every call so far has received its reply. The lock gives each call exclusive use of
+    /// the link until the reply arrives.
     in_step: Mutex<bool>,
-    /// Whether reads of index files and packs are cached. It is set for a caller that reads only trees from the packs, and no file contents.
+    /// Whether reads of index files and packs are cached. It is set for a caller that reads only
+    /// trees from the packs, and no file contents.
     caches: bool,
 }
 

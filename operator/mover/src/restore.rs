@@ -1,5 +1,6 @@
-//! Makes the volumes equal to a copy. The walk goes from the top down and enters only real directories, so no path leads through
-//! a symlink. Nothing else may write to the volumes meanwhile.
+//! Makes the volumes equal to a copy. The walk goes from the top down and enters only real
+//! directories, so no path leads through a symlink. Nothing else may write to the volumes
+//! meanwhile.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,20 +36,22 @@ use crate::{
 const DIRECTORY_ACCESS: u32 = 0o700;
 const FILE_ACCESS: u32 = 0o600;
 
-/// The maximum length of a directory's path. It leaves room for a name within the 4,096 bytes that a path may have.
+/// The maximum length of a directory's path. It leaves room for a name within the 4,096 bytes that
+/// a path may have.
 const MAX_PATH_BYTES: usize = 3 << 10;
 
 /// A snapshot that the volumes equal now.
 #[derive(Clone, Copy)]
 pub(crate) struct Base<'a> {
     pub snapshot: Id,
-    /// The fingerprints from before the restore of that snapshot. Without them, every directory is compared.
+    /// The fingerprints from before the restore of that snapshot. Without them, every directory is
+    /// compared.
     pub baseline: Option<&'a Baseline>,
     pub fingerprints: &'a Fingerprints,
 }
 
-/// Restores and syncs a snapshot. Without a `base`, every file is read and compared.
-/// The entries in `gaps` stay as they are. Returns these gaps, plus the entries that this file system rejects.
+/// Restores and syncs a snapshot. Without a `base`, every file is read and compared. The entries in
+/// `gaps` stay as they are. Returns these gaps, plus the entries that this file system rejects.
 pub(crate) fn restore(
     repository: &Indexed,
     snapshot: Id,
@@ -70,7 +73,8 @@ pub(crate) fn restore(
             .map_err(|error| problem::classify(error, Cause::VolumeFull, Cause::VolumeFailed))
     };
     match pass(base, false) {
-        // Files that the walk would have removed later may occupy the space, so free the space first and retry.
+        // Files that the walk would have removed later may occupy the space, so free the space
+        // first and retry.
         Err(error) if problem::cause(&error) == Some(Cause::VolumeFull) => {
             pass(None, true).and_then(|_| pass(None, false))
         }
@@ -81,7 +85,8 @@ pub(crate) fn restore(
 /// An entry of a volume.
 #[derive(Clone)]
 struct Place {
-    /// The entry's path relative to the directory of the volumes, which may be too long for the kernel.
+    /// The entry's path relative to the directory of the volumes, which may be too long for the
+    /// kernel.
     name: PathBuf,
     /// A path to the entry that is valid while `anchor` is open.
     path: PathBuf,
@@ -118,7 +123,8 @@ struct Walk<'a> {
     /// Whether the walk only frees space, by removing and truncating files.
     only_shrink: bool,
     gaps: Gaps,
-    /// For each inode of the primary with several hard links: the first restored entry, and its chunks.
+    /// For each inode of the primary with several hard links: the first restored entry, and its
+    /// chunks.
     links: BTreeMap<Inode, (Place, Vec<DataId>)>,
     /// The local inodes with several hard links that already hold a file of the copy.
     kept: BTreeSet<Inode>,
@@ -217,7 +223,8 @@ impl Walk<'_> {
         attributes::apply(&place.path, node)
     }
 
-    /// Restores an entry without its attributes and children. Returns whether the entry exists afterwards.
+    /// Restores an entry without its attributes and children. Returns whether the entry exists
+    /// afterwards.
     fn entry(&mut self, place: &Place, node: &Node, base: Option<&Node>) -> Result<bool> {
         let path = &place.path;
         let mut found = match fs::symlink_metadata(path) {

@@ -1,4 +1,5 @@
-//! Lets a primary skip an unchanged directory, by reusing the restic tree that the follower already has.
+//! Lets a primary skip an unchanged directory, by reusing the restic tree that the follower already
+//! has.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -17,7 +18,8 @@ use crate::{
     survey::Inode,
 };
 
-/// The maximum number of baselines: one for each follower that a primary serves, and as many again for copies that a follower has dropped.
+/// The maximum number of baselines: one for each follower that a primary serves, and as many again
+/// for copies that a follower has dropped.
 const MAX_BASELINES: usize = 20;
 
 /// The baselines of the latest copies, the oldest first.
@@ -38,7 +40,8 @@ impl Baselines {
     }
 }
 
-/// The parent snapshot of a pass, and the fingerprints that show which directories have changed since then.
+/// The parent snapshot of a pass, and the fingerprints that show which directories have changed
+/// since then.
 pub(crate) struct Reuse {
     pub repository: Arc<Target>,
     pub baseline: Baseline,
@@ -65,7 +68,8 @@ impl Reuse {
         Parent::of(snapshot.map(|snapshot| snapshot.tree))
     }
 
-    /// Decides whether to reuse or to walk the subdirectory `name` of `parent`. `inode` is the subdirectory's current inode.
+    /// Decides whether to reuse or to walk the subdirectory `name` of `parent`. `inode` is the
+    /// subdirectory's current inode.
     pub(crate) fn plan(&self, parent: &mut Parent, name: &OsStr, inode: Inode) -> Plan<'_> {
         let unread = parent.unread.take();
         if let Some(tree) = unread.and_then(|tree| self.repository.get_tree(&tree).ok()) {

@@ -17,7 +17,8 @@ use crate::{
 
 const NOT_REWOUND: &str = "the volumes are not rewound; start them as they are with `kubectl hanse promote WORKLOAD MEMBER`";
 
-/// The time span within which all movers of one member begin to save their files for one order. A rewind order names only the time of the first mover's copy.
+/// The time span within which all movers of one member begin to save their files for one order. A
+/// rewind order names only the time of the first mover's copy.
 const SAVED_WITHIN_SECONDS: u64 = 600;
 
 /// The owner's order to start with an older copy.
@@ -38,7 +39,8 @@ impl Rewind {
     }
 }
 
-/// Saves the files in the volumes as an older copy, because the owner's order of `epoch` is about to replace them. The files are saved only once for each order.
+/// Saves the files in the volumes as an older copy, because the owner's order of `epoch` is about
+/// to replace them. The files are saved only once for each order.
 pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Result<()> {
     if store.state().saved == Some(epoch) || !volume::has_files(volumes)? {
         return Ok(());
@@ -47,7 +49,8 @@ pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Res
     record(store, copy, epoch)
 }
 
-/// Saves the files of a stopped database for the order of `epoch`, once. The store keeps the last three such copies.
+/// Saves the files of a stopped database for the order of `epoch`, once. The store keeps the last
+/// three such copies.
 pub fn save_database(paths: &Paths, epoch: u64) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
     if store.state().saved != Some(epoch) {
@@ -100,7 +103,9 @@ fn record(store: &mut Store, copy: Older, epoch: u64) -> Result<()> {
     })
 }
 
-/// Whether volumes with a new store must ignore a rewind order. Either the volumes have served as a primary's since the order, or they belong to a set that is newer than the order and never held a copy.
+/// Whether volumes with a new store must ignore a rewind order. Either the volumes have served as a
+/// primary's since the order, or they belong to a set that is newer than the order and never held a
+/// copy.
 fn are_past_the_order(volumes: &Path) -> Result<bool> {
     let volumes = volume::list(volumes)?;
     let markers: Vec<_> = volumes
@@ -113,7 +118,8 @@ fn are_past_the_order(volumes: &Path) -> Result<bool> {
             .any(|marker| marker.content == Content::Ahead))
 }
 
-/// Restores an older copy into the volumes, unless `order` was already carried out. The volumes keep their position, and the store keeps the replaced files.
+/// Restores an older copy into the volumes, unless `order` was already carried out. The volumes
+/// keep their position, and the store keeps the replaced files.
 pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
     if store.state().rewound == Some(order.epoch) {

@@ -1,4 +1,5 @@
-//! Changes a mover's role without replacing its pod. A new pod could be scheduled to another node, and would have to attach its disks again.
+//! Changes a mover's role without replacing its pod. A new pod could be scheduled to another node,
+//! and would have to attach its disks again.
 
 use std::{
     env,
@@ -21,11 +22,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The file in the store that a follower keeps locked.
 const FOLLOWS: &str = "follows";
 
-/// The orders in the Secret that are fixed for the lifetime of a process. A change restarts the process.
+/// The orders in the Secret that are fixed for the lifetime of a process. A change restarts the
+/// process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) role: Option<Role>,
-    /// The epoch of a `resync`. A copy that began under this order must not be restored after the order's end.
+    /// The epoch of a `resync`. A copy that began under this order must not be restored after the
+    /// order's end.
     discard: Option<u64>,
 }
 
@@ -37,14 +40,16 @@ impl Assignment {
         }
     }
 
-    /// Whether the orders in the Secret have changed. A Secret without a role counts as unreadable, and so as unchanged.
+    /// Whether the orders in the Secret have changed. A Secret without a role counts as unreadable,
+    /// and so as unchanged.
     pub(crate) fn is_outdated(self, paths: &Paths) -> bool {
         let ordered = Self::read(paths);
         ordered.role.is_some() && ordered != self
     }
 }
 
-/// Re-executes this program once the assignment in the Secret changes. The new process finishes an interrupted restore.
+/// Re-executes this program once the assignment in the Secret changes. The new process finishes an
+/// interrupted restore.
 pub(crate) fn await_change(paths: &Paths, assignment: Assignment) -> ! {
     while !assignment.is_outdated(paths) {
         thread::sleep(LOOK_EVERY);
@@ -57,7 +62,8 @@ pub(crate) fn await_change(paths: &Paths, assignment: Assignment) -> ! {
     process::exit(1)
 }
 
-/// Keeps the application's pods waiting as long as the returned file is open, because a follower may overwrite the volumes.
+/// Keeps the application's pods waiting as long as the returned file is open, because a follower
+/// may overwrite the volumes.
 pub(crate) fn lock_as_follower(store: &Path) -> Result<File> {
     let lock = || {
         disk::create_directory(store)?;

@@ -1,5 +1,6 @@
-//! The primary's volumes as a source for rustic. The application changes them meanwhile, so each entry is opened relative to its
-//! directory and never through a symlink, and its metadata is read from the file descriptor.
+//! The primary's volumes as a source for rustic. The application changes them meanwhile, so each
+//! entry is opened relative to its directory and never through a symlink, and its metadata is read
+//! from the file descriptor.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +38,8 @@ use crate::{
     xattrs,
 };
 
-/// The number of searches for missed files in a tree that is changing. A file that moves can escape a search as it escaped the scan.
+/// The number of searches for missed files in a tree that is changing. A file that moves can escape
+/// a search as it escaped the scan.
 const BUSY_SEARCHES: usize = 3;
 
 /// One pass over the volumes. rustic skips unreadable files, so the scan notes them itself.
@@ -70,7 +72,8 @@ pub(crate) struct Scanned {
     pub newest: SystemTime,
     /// Whether nothing was modified during the pass, so that each later write leaves a later mtime.
     pub was_quiet: bool,
-    /// Whether an entry vanished during the pass. The entry that replaces it may have appeared too late for the pass, as when checkpoints rotate.
+    /// Whether an entry vanished during the pass. The entry that replaces it may have appeared too
+    /// late for the pass, as when checkpoints rotate.
     pub has_lost_entry: bool,
 }
 
@@ -85,7 +88,8 @@ impl Scan {
         }
     }
 
-    /// Makes the pass skip unchanged directories. The fingerprints of `reuse` were taken after this scan was created.
+    /// Makes the pass skip unchanged directories. The fingerprints of `reuse` were taken after this
+    /// scan was created.
     pub(crate) fn reusing(self, reuse: Option<Reuse>) -> Self {
         Self {
             reuse: reuse.map(Arc::new),
@@ -103,7 +107,8 @@ impl Scan {
         self.link.as_ref().is_some_and(|link| link.is_broken())
     }
 
-    /// Takes the results of the scan. Fails if a volume was unreadable or the follower has disconnected.
+    /// Takes the results of the scan. Fails if a volume was unreadable or the follower has
+    /// disconnected.
     fn take_findings(&self) -> Result<Found> {
         ensure!(!self.has_lost_follower(), "the follower is gone");
         let found = std::mem::take(&mut *self.found.lock());
@@ -259,7 +264,8 @@ impl Walk {
         };
         let mut found = self.scan.found.lock();
         found.newest = found.newest.max(node.meta.mtime);
-        // rustic_core 0.13 enters a directory that comes with its own path. With the path of its parent, the node keeps its tree.
+        // rustic_core 0.13 enters a directory that comes with its own path. With the path of its
+        // parent, the node keeps its tree.
         let path = node.subtree.and_then(|_| path.parent()).unwrap_or(path);
         Ok(Some(ReadSourceEntry {
             path: path.to_owned(),
@@ -268,7 +274,8 @@ impl Walk {
         }))
     }
 
-    /// Opens a file or a directory. The name may refer to another entry by now, so all metadata comes from the file descriptor.
+    /// Opens a file or a directory. The name may refer to another entry by now, so all metadata
+    /// comes from the file descriptor.
     fn open(
         &mut self,
         directory: &File,
@@ -302,7 +309,8 @@ impl Walk {
         Ok((node, Some(unread)))
     }
 
-    /// Lists a directory, or returns its tree if nothing in it has changed since the parent snapshot.
+    /// Lists a directory, or returns its tree if nothing in it has changed since the parent
+    /// snapshot.
     fn enter(
         &mut self,
         directory: File,
@@ -353,7 +361,8 @@ fn node(name: &OsStr, kind: NodeType, stat: &Stat) -> Node {
 fn file_node(name: &OsStr, found: &fs::Metadata, stat: &Stat) -> Node {
     let mut node = node(name, NodeType::File, stat);
     let (ctime, now) = (reader::ctime(found), Timestamp::now());
-    // A second write within the same clock tick would not change the ctime. Recording a different ctime makes the next copy read the file.
+    // A second write within the same clock tick would not change the ctime. Recording a different
+    // ctime makes the next copy read the file.
     node.meta.ctime = Some(if reader::is_settled(ctime, now) {
         ctime
     } else {

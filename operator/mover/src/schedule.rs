@@ -29,7 +29,8 @@ use crate::{
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest wait after a failure, so that a returning primary is noticed soon.
 const MAX_RETRY: Duration = Duration::from_secs(10);
-/// The minimum time between the starts of two copies, so that requests cannot keep a primary scanning.
+/// The minimum time between the starts of two copies, so that requests cannot keep a primary
+/// scanning.
 const MIN_SPACING: Duration = Duration::from_millis(250);
 /// The time between two checks of the markers, which is the period of the mover's readiness probe.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -37,7 +38,9 @@ pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The time between two probes of the primary.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// Probes the primary forever, and records when it last answered. An answer shows that the primary's cluster is alive, whatever its operators do. Copies cannot show that in time, because they may be minutes apart.
+/// Probes the primary forever, and records when it last answered. An answer shows that the
+/// primary's cluster is alive, whatever its operators do. Copies cannot show that in time, because
+/// they may be minutes apart.
 pub(crate) fn probe(source: &str, secret_file: &Path, status: &Mutex<Status>) -> ! {
     let attempt = || handshake::probe(&net::dial(source)?, &handshake::read_secret(secret_file)?);
     loop {
@@ -88,7 +91,8 @@ pub(crate) fn serve(
     }
 }
 
-/// Finishes a former follower's staged round, so that its volumes hold the same copy as its siblings' volumes before the application starts.
+/// Finishes a former follower's staged round, so that its volumes hold the same copy as its
+/// siblings' volumes before the application starts.
 pub(crate) fn finish_round(paths: &Paths, siblings: &Siblings) -> Result<()> {
     if state::load(&paths.store)?.staged.is_none() {
         return Ok(());
@@ -106,7 +110,8 @@ pub(crate) fn finish_round(paths: &Paths, siblings: &Siblings) -> Result<()> {
     })
 }
 
-/// Attempts one copy. Returns the result with the epoch of the handover that the copy is for, or `None` if the first mover has begun no round.
+/// Attempts one copy. Returns the result with the epoch of the handover that the copy is for, or
+/// `None` if the first mover has begun no round.
 fn copy(
     follower: &mut Follower,
     siblings: Option<&Siblings>,
@@ -132,7 +137,8 @@ fn copy(
     })
 }
 
-/// Copies once per interval and at each request. Among siblings, only the first mover schedules the copies.
+/// Copies once per interval and at each request. Among siblings, only the first mover schedules the
+/// copies.
 pub(crate) fn follow(
     mut follower: Follower,
     siblings: Option<&Siblings>,
@@ -171,9 +177,11 @@ pub(crate) fn follow(
             .as_ref()
             .map_err(anyhow::Error::downcast_ref::<Gaps>)
         {
-            // A file that kept changing may soon be at rest. Each attempt reads the whole file, so the backoff grows up to the interval.
+            // A file that kept changing may soon be at rest. Each attempt reads the whole file, so
+            // the backoff grows up to the interval.
             Err(Some(gaps)) if gaps.is_busy => retry.max(start.elapsed()).min(rest),
-            // Each attempt stops the application, or takes a snapshot, of which a provider allows only a few in an hour.
+            // Each attempt stops the application, or takes a snapshot, of which a provider allows
+            // only a few in an hour.
             Err(None)
                 if outcome
                     .as_ref()
@@ -194,7 +202,8 @@ pub(crate) fn follow(
     }
 }
 
-/// The time until all followers of `source` begin their next copy, so that one pause serves them all. A hash of `source` offsets the time, so that different primaries pause at different times.
+/// The time until all followers of `source` begin their next copy, so that one pause serves them
+/// all. A hash of `source` offsets the time, so that different primaries pause at different times.
 pub(crate) fn until_common_start(source: &str, interval: Duration, now: SystemTime) -> Duration {
     let since_1970 = now
         .duration_since(SystemTime::UNIX_EPOCH)
@@ -224,7 +233,8 @@ fn await_turn(
     }
 }
 
-/// Clears the copy's age in the status if the volumes no longer hold a copy. Returns whether it cleared the age.
+/// Clears the copy's age in the status if the volumes no longer hold a copy. Returns whether it
+/// cleared the age.
 fn forget_lost_copy(follower: &Follower, status: &Mutex<Status>) -> bool {
     follower.as_of().is_none() && status.lock().age.take().is_some()
 }

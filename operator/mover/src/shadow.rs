@@ -1,7 +1,9 @@
-//! The *shadow* of a large file that keeps changing: its duplicate in the primary's store, which stays from pause to pause.
+//! The *shadow* of a large file that keeps changing: its duplicate in the primary's store, which
+//! stays from pause to pause.
 //!
-//! The mover updates each shadow just before a pause. The pause then reads the file once, and writes only the blocks that have changed
-//! since. Where the volume's file system has reflinks, the pause only clones the file, and the shadow is updated from that clone.
+//! The mover updates each shadow just before a pause. The pause then reads the file once, and
+//! writes only the blocks that have changed since. Where the volume's file system has reflinks, the
+//! pause only clones the file, and the shadow is updated from that clone.
 
 use std::{
     collections::BTreeMap,
@@ -31,10 +33,12 @@ const DIRECTORY: &str = "shadows";
 /// The minimum size of a file with a shadow. A smaller file is copied whole into the spool file.
 pub(crate) const LARGE_BYTES: u64 = 1 << 20;
 
-/// The minimum size of a file that is cloned. Reading a smaller file is faster than flushing its dirty pages for a clone.
+/// The minimum size of a file that is cloned. Reading a smaller file is faster than flushing its
+/// dirty pages for a clone.
 const CLONED_BYTES: u64 = 16 << 20;
 
-/// The size of a hashed block, which is the page size of `InnoDB`. The hashes take 0.5 MB of memory for each GB.
+/// The size of a hashed block, which is the page size of `InnoDB`. The hashes take 0.5 MB of memory
+/// for each GB.
 const BLOCK_BYTES: usize = 16 << 10;
 
 /// The size of one read, small enough to stay in the CPU cache while it is hashed.
@@ -43,7 +47,8 @@ const READ_BYTES: usize = 16 * BLOCK_BYTES;
 /// A file that is unchanged for this many pauses counts as at rest, and loses its shadow.
 const IDLE_PAUSES: u8 = 3;
 
-/// The free space that a volume needs for clones: a tenth of its size, but at most this many bytes. While a clone exists, each write of the application takes new space in the volume.
+/// The free space that a volume needs for clones: a tenth of its size, but at most this many bytes.
+/// While a clone exists, each write of the application takes new space in the volume.
 const ROOM_FOR_CLONES: u64 = 2 << 30;
 
 static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
@@ -60,9 +65,11 @@ pub(crate) fn clear(store: &Path) {
 pub(crate) struct Shadow {
     /// The shadow's temporary file. A copy that is being sent shares this `Arc`.
     pub path: Arc<TempPath>,
-    /// The hash of each block. The hash need not be cryptographic, since the application owns the bytes.
+    /// The hash of each block. The hash need not be cryptographic, since the application owns the
+    /// bytes.
     hashes: Vec<u64>,
-    /// The ctime of the original file at the last update; `None` if a later write may have left that ctime unchanged.
+    /// The ctime of the original file at the last update; `None` if a later write may have left
+    /// that ctime unchanged.
     pub ctime: Option<Timestamp>,
     idle_pauses: u8,
 }
@@ -97,7 +104,8 @@ impl Shadows {
             .filter(|shadow| shadow.ctime == Some(reader::ctime(found)))
     }
 
-    /// Returns the shadow of `file` for an update. If a transfer to a slow follower is still reading the old shadow, the file gets a new shadow.
+    /// Returns the shadow of `file` for an update. If a transfer to a slow follower is still
+    /// reading the old shadow, the file gets a new shadow.
     pub(crate) fn for_update(&mut self, file: Inode) -> Result<&mut Shadow> {
         let free = self
             .by_inode
@@ -141,7 +149,8 @@ impl Shadow {
         self.hashes.is_empty()
     }
 
-    /// Makes the shadow equal to the first `size` bytes of `file`. Returns the time spent on reading and hashing. `check` gets that time so far before each read.
+    /// Makes the shadow equal to the first `size` bytes of `file`. Returns the time spent on
+    /// reading and hashing. `check` gets that time so far before each read.
     pub(crate) fn update(
         &mut self,
         file: &File,
@@ -179,7 +188,8 @@ impl Shadow {
         Ok(began.elapsed().saturating_sub(writing))
     }
 
-    /// Writes one block. Its hash is cleared first, so that a partly written block matches no hash. A new block of zeros stays a hole.
+    /// Writes one block. Its hash is cleared first, so that a partly written block matches no hash.
+    /// A new block of zeros stays a hole.
     fn write(&mut self, target: &File, number: usize, block: &[u8]) -> io::Result<()> {
         let is_new = number == self.hashes.len();
         self.hashes.resize(self.hashes.len().max(number + 1), 0);
@@ -196,7 +206,8 @@ pub(crate) fn ctime_at_rest(found: &Metadata) -> Option<Timestamp> {
     Some(reader::ctime(found)).filter(|ctime| *ctime < Timestamp::now() - AT_REST_AFTER)
 }
 
-/// Creates an unnamed reflink clone of `file`, which is at `path`. Returns `None` if the file is small, or if its file system has no reflinks or little free space.
+/// Creates an unnamed reflink clone of `file`, which is at `path`. Returns `None` if the file is
+/// small, or if its file system has no reflinks or little free space.
 #[cfg(target_os = "linux")]
 pub(crate) fn clone(file: &File, path: &Path, size: u64) -> Option<File> {
     use rustix::fs::{Mode, OFlags};

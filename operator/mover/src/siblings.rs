@@ -1,9 +1,12 @@
-//! Coordinates the *siblings*: the movers of one member, each with its own set of volumes. Together they make one copy in each *round*, and each mover's share of that copy is its *part*.
+//! Coordinates the *siblings*: the movers of one member, each with its own set of volumes. Together
+//! they make one copy in each *round*, and each mover's share of that copy is its *part*.
 //!
-//! The first mover of a follower begins a round in all its siblings, and each of them asks its own primary for that round. The primary's
-//! movers pause the application together. The follower's movers restore their parts only once all parts are in their stores.
+//! The first mover of a follower begins a round in all its siblings, and each of them asks its own
+//! primary for that round. The primary's movers pause the application together. The follower's
+//! movers restore their parts only once all parts are in their stores.
 //!
-//! No mover decides for another mover. Each mover records its own [`Step`], and polls its siblings for their steps.
+//! No mover decides for another mover. Each mover records its own [`Step`], and polls its siblings
+//! for their steps.
 
 use std::{
     collections::VecDeque,
@@ -26,19 +29,22 @@ use crate::{
     state::{self, Round, Step},
 };
 
-/// The maximum number of open connections: each of 32 siblings has a connection for each of the primary's ten followers.
+/// The maximum number of open connections: each of 32 siblings has a connection for each of the
+/// primary's ten followers.
 const MAX_CONNECTIONS: usize = 400;
 
 /// The number of rounds whose progress a mover remembers: a few for each follower.
 const REMEMBERED_ROUNDS: usize = 64;
 
-/// The long-poll timeout: a mover answers a question after this time, even if it has not reached the awaited state.
+/// The long-poll timeout: a mover answers a question after this time, even if it has not reached
+/// the awaited state.
 const ANSWER_AFTER: Duration = Duration::from_millis(500);
 
 /// The timeout for a sibling's answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The time from the start of a round until each of the primary's movers has its request: a connection and a handshake may take 5 s each.
+/// The time from the start of a round until each of the primary's movers has its request: a
+/// connection and a handshake may take 5 s each.
 const JOINS_WITHIN: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -56,7 +62,8 @@ enum Question {
     IsIdle,
     /// Asks the mover to join the round. The answer says whether the mover joined.
     Begin(Round),
-    /// Asks for the mover's [`Progress`] in a round. The mover answers at once if it has reached the step.
+    /// Asks for the mover's [`Progress`] in a round. The mover answers at once if it has reached
+    /// the step.
     Progress(Id, Step),
     /// Asks for the mover's [`Recollection`] of the sibling with this address.
     Recall(String),
@@ -103,7 +110,8 @@ impl Board {
 pub(crate) struct Siblings {
     /// This mover's address.
     own: String,
-    /// Whether pods on several nodes write to this mover's volumes, so that the mover cannot pause those pods.
+    /// Whether pods on several nodes write to this mover's volumes, so that the mover cannot pause
+    /// those pods.
     pub is_shared: bool,
     paths: Paths,
     board: Mutex<Board>,
@@ -171,7 +179,8 @@ impl Siblings {
         self.changed.notify_all();
     }
 
-    /// Begins a round in all siblings, once they have finished the last round. `handover` is called only then.
+    /// Begins a round in all siblings, once they have finished the last round. `handover` is called
+    /// only then.
     pub(crate) fn begin(&self, handover: impl FnOnce() -> Option<u64>) -> Result<Round> {
         let movers = self.all()?;
         let mut others = self.others(&movers);
@@ -207,9 +216,11 @@ impl Siblings {
         board.next.take()
     }
 
-    /// Waits for the outcome of a round: whether all movers of this follower have stored their parts. An error means that a mover has not answered.
+    /// Waits for the outcome of a round: whether all movers of this follower have stored their
+    /// parts. An error means that a mover has not answered.
     ///
-    /// The first mover is asked first. It stores its part only after it has begun the round in all other movers, so a later `Absent` from another mover is final.
+    /// The first mover is asked first. It stores its part only after it has begun the round in all
+    /// other movers, so a later `Absent` from another mover is final.
     pub(crate) fn verdict(&self, round: &Round) -> Result<Verdict> {
         let (current, mut movers) = (self.all()?, round.movers.clone());
         movers.retain(|mover| current.contains(mover));
@@ -232,7 +243,8 @@ impl Siblings {
         Ok(Verdict::Complete(furthest))
     }
 
-    /// Whether this set of volumes was added to the workload after its last copy. Empty volumes of a new set do not mean that data was lost.
+    /// Whether this set of volumes was added to the workload after its last copy. Empty volumes of
+    /// a new set do not mean that data was lost.
     pub(crate) fn is_new_set(&self) -> Result<bool> {
         let mut has_data = false;
         for mut other in self.others(&self.all()?) {
@@ -245,7 +257,8 @@ impl Siblings {
         Ok(has_data)
     }
 
-    /// The movers that are known to have served the workload's data. The Secret lists the mover of a new set before that mover starts.
+    /// The movers that are known to have served the workload's data. The Secret lists the mover of
+    /// a new set before that mover starts.
     pub(crate) fn with_data(&self) -> Result<Vec<String>> {
         let known = state::load(&self.paths.store)?.movers;
         let (mut movers, new): (Vec<_>, Vec<_>) = orders::sets(&self.paths)
@@ -265,7 +278,8 @@ impl Siblings {
         let session = handshake::as_primary(&stream, &secret)?;
         let link = Link::new(stream, session)?;
         loop {
-            // The timeout is long, because a sibling asks again only after it has sent all its files. The link's keepalives detect a sibling that is gone.
+            // The timeout is long, because a sibling asks again only after it has sent all its
+            // files. The link's keepalives detect a sibling that is gone.
             match link.receive(crate::transfer::CALL_PATIENCE)?.0 {
                 Question::IsIdle => link.send(&self.await_idle(), &[])?,
                 Question::Begin(round) => link.send(&self.accept(round), &[])?,
@@ -320,7 +334,8 @@ impl Siblings {
     }
 }
 
-/// Another mover of this member. The connection is kept open, so that a pause waits for no handshake.
+/// Another mover of this member. The connection is kept open, so that a pause waits for no
+/// handshake.
 pub(crate) struct Sibling<'a> {
     address: String,
     paths: &'a Paths,
@@ -349,7 +364,8 @@ impl Sibling<'_> {
             self.link = Some(link);
             anyhow::Ok(answer)
         };
-        // Keep only the root cause, because the messages of the handshake's `Cause` values refer to the primary.
+        // Keep only the root cause, because the messages of the handshake's `Cause` values refer to
+        // the primary.
         exchange().map_err(|error| {
             let cause = problem::message(&anyhow::anyhow!(error.root_cause().to_string()));
             anyhow::anyhow!(
@@ -360,7 +376,8 @@ impl Sibling<'_> {
     }
 }
 
-/// The participation of one of the primary's movers in a round. For a mover without siblings, the methods never wait.
+/// The participation of one of the primary's movers in a round. For a mover without siblings, the
+/// methods never wait.
 #[derive(Default)]
 pub(crate) struct Part<'a> {
     round: Option<(&'a Siblings, Id, Instant)>,
@@ -376,7 +393,8 @@ impl<'a> Part<'a> {
         })
     }
 
-    /// A barrier: records that this mover has reached `step`, and waits until all siblings have reached it. An error from `go_on` aborts the wait.
+    /// A barrier: records that this mover has reached `step`, and waits until all siblings have
+    /// reached it. An error from `go_on` aborts the wait.
     pub(crate) fn meet(&mut self, step: Step, go_on: impl Fn() -> Result<()>) -> Result<()> {
         if let Some((siblings, round, _)) = self.round {
             siblings.reach(round, step);
@@ -389,7 +407,8 @@ impl<'a> Part<'a> {
         self.others.is_empty() || self.round.is_none_or(|(siblings, ..)| siblings.is_first())
     }
 
-    /// Waits until the first mover is ready to pause, so that the rounds of two followers never deadlock. If this round shares the pause of another round instead, returns that round's id.
+    /// Waits until the first mover is ready to pause, so that the rounds of two followers never
+    /// deadlock. If this round shares the pause of another round instead, returns that round's id.
     pub(crate) fn await_first(&mut self, go_on: impl Fn() -> Result<()>) -> Result<Option<Id>> {
         if self.is_first() {
             return Ok(None);
@@ -397,7 +416,8 @@ impl<'a> Part<'a> {
         self.await_step(0, Step::Ready, &go_on)
     }
 
-    /// In the first mover, tells the siblings that the round `rider` shares the pause of this round.
+    /// In the first mover, tells the siblings that the round `rider` shares the pause of this
+    /// round.
     pub(crate) fn take_along(&self, rider: Option<Id>) {
         if let Some(((siblings, leader, _), rider)) =
             self.round.zip(rider).filter(|_| self.is_first())

@@ -1,6 +1,10 @@
 //! A copy from a `VolumeSnapshot` (`data.consistency: Snapshot`).
 //!
-//! The primary publishes an order for each follower's request. The operator takes a snapshot, starts a [`reader`] on a claim restored from the snapshot, and answers with the reader's address. The primary then relays the calls between the reader and the follower. With several claims, the application is paused until the operator reports that the storage has cut all snapshots, which fixes their content.
+//! The primary publishes an order for each follower's request. The operator takes a snapshot,
+//! starts a [`reader`] on a claim restored from the snapshot, and answers with the reader's
+//! address. The primary then relays the calls between the reader and the follower. With several
+//! claims, the application is paused until the operator reports that the storage has cut all
+//! snapshots, which fixes their content.
 
 pub(crate) mod reader;
 
@@ -44,12 +48,13 @@ pub struct SnapshotOrder {
     pub id: u32,
     /// The time since the follower's request.
     pub age: Duration,
-    /// Whether the operator has answered the order. The reader of an answered order must keep running.
+    /// Whether the operator has answered the order. The reader of an answered order must keep
+    /// running.
     pub is_answered: bool,
 }
 
-/// The body of `POST /snapshots?id=ID`, on one line: the address of the reader, or the reason why there is no reader. The
-/// body `null` says only that the snapshots are cut.
+/// The body of `POST /snapshots?id=ID`, on one line: the address of the reader, or the reason why
+/// there is no reader. The body `null` says only that the snapshots are cut.
 pub type SnapshotAnswer = Result<SocketAddr, String>;
 
 /// The orders of a primary. Each follower has at most one order.
@@ -66,7 +71,8 @@ struct Listed {
     answer: Option<SnapshotAnswer>,
 }
 
-/// A pending order for snapshots. Dropping it lets the operator delete the order's Kubernetes objects.
+/// A pending order for snapshots. Dropping it lets the operator delete the order's Kubernetes
+/// objects.
 pub(crate) struct Order<'a> {
     snapshots: &'a Snapshots,
     id: u32,
@@ -126,7 +132,8 @@ impl Order<'_> {
         cut.context("the storage has not cut the snapshots; use `data.consistency: Paused` if it is always this slow")
     }
 
-    /// Makes the copy that `follower` has requested, by relaying between the follower and the reader of the snapshots.
+    /// Makes the copy that `follower` has requested, by relaying between the follower and the
+    /// reader of the snapshots.
     pub(crate) fn copy(
         &self,
         paths: &Paths,
@@ -171,7 +178,8 @@ impl Order<'_> {
     }
 }
 
-/// Syncs the volumes, because the snapshot of a block device lacks the writes that are only in the node's page cache.
+/// Syncs the volumes, because the snapshot of a block device lacks the writes that are only in the
+/// node's page cache.
 fn sync(volumes: &Path) -> Result<()> {
     for volume in volume::list(volumes)? {
         rustix::fs::syncfs(File::open(volumes.join(volume.name))?)?;

@@ -1,4 +1,5 @@
-//! The identity of a primary's volumes: the check that they hold the workload's data, and the positions of their copies.
+//! The identity of a primary's volumes: the check that they hold the workload's data, and the
+//! positions of their copies.
 
 use std::time::SystemTime;
 
@@ -20,11 +21,13 @@ pub(crate) struct Source {
     paths: Paths,
     store: Store,
     identity: Identity,
-    /// The id of this process's branch. The branch is added to the position with the process's first copy.
+    /// The id of this process's branch. The branch is added to the position with the process's
+    /// first copy.
     branch: u32,
     /// The number of the copy that began last.
     begun: u64,
-    /// The tree of the copy with the highest number. A copy with an equal tree gets that number again.
+    /// The tree of the copy with the highest number. A copy with an equal tree gets that number
+    /// again.
     newest_tree: Option<TreeId>,
 }
 
@@ -67,7 +70,9 @@ impl Source {
         volume::mark_all(&paths.volumes, &identity)?;
         let retention = orders::retention(paths).ok();
         store.update(|state| {
-            // Keep the last good copy as an older copy, because the application is about to change the volumes. A primary that rewinds drops no older copy: the first of several rewinds has saved the primary's last writes.
+            // Keep the last good copy as an older copy, because the application is about to change
+            // the volumes. A primary that rewinds drops no older copy: the first of several rewinds
+            // has saved the primary's last writes.
             state.older.extend(state.outgoing(state.files));
             if let Some(retention) = retention.filter(|_| state.good.is_some()) {
                 state.thin_out(retention, older::seconds(SystemTime::now()));
@@ -104,7 +109,8 @@ impl Source {
         Ok((self.identity.position.clone(), self.begun))
     }
 
-    /// Records a finished copy in the volumes' markers before the follower may use the copy. Returns the copy's position.
+    /// Records a finished copy in the volumes' markers before the follower may use the copy.
+    /// Returns the copy's position.
     pub(crate) fn finish(&mut self, copy: &Finished) -> Result<Position> {
         self.check()?;
         let mut identity = self.identity.clone();
@@ -131,7 +137,9 @@ impl Source {
     }
 }
 
-/// Returns the identity that all volumes share, or `None` if neither the volumes nor the store have an identity. Markers are written before the store's state, so a volume may be ahead of `stored` but never behind it.
+/// Returns the identity that all volumes share, or `None` if neither the volumes nor the store have
+/// an identity. Markers are written before the store's state, so a volume may be ahead of `stored`
+/// but never behind it.
 fn identify(stored: Option<&Identity>, volumes: &[Volume]) -> Result<Option<Identity>> {
     let markers = volumes.iter().filter_map(|volume| volume.marker.as_ref());
     let newest = markers.max_by_key(|marker| marker.position.number());
@@ -173,7 +181,8 @@ fn check<'a>(volume: &'a Volume, known: &Identity) -> Result<&'a Identity> {
     Ok(marker)
 }
 
-/// Fails unless a primary has taken over exactly the volumes that are mounted here. The check writes nothing.
+/// Fails unless a primary has taken over exactly the volumes that are mounted here. The check
+/// writes nothing.
 pub(crate) fn check_served(paths: &Paths) -> Result<()> {
     role::check_no_follower(&paths.store)?;
     let state = state::load(&paths.store)?;

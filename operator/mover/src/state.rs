@@ -21,7 +21,8 @@ use crate::{
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
 
-/// How long an older copy stays in the store after it has left the list of older copies. A user may have chosen the copy for a rewind whose order has not arrived yet.
+/// How long an older copy stays in the store after it has left the list of older copies. A user may
+/// have chosen the copy for a rewind whose order has not arrived yet.
 const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
 
 /// The maximum number of withdrawn copies that stay in the store.
@@ -55,15 +56,18 @@ pub(crate) struct Arriving {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct State {
-    /// The id of the volumes' dataset. A release without markers identifies the volumes by this id alone.
+    /// The id of the volumes' dataset. A release without markers identifies the volumes by this id
+    /// alone.
     pub dataset: Option<Id>,
     /// The last good copy. Without `pending`, the volumes equal it.
     pub good: Option<Received>,
     /// The copy whose restore has started and not finished.
     pub pending: Option<Received>,
-    /// Whether the volumes have served as a primary's, so that the store has no copy of their current files.
+    /// Whether the volumes have served as a primary's, so that the store has no copy of their
+    /// current files.
     pub ahead: bool,
-    /// Whether a repair has removed files from the store, so that none of its snapshots can be the parent of the next copy.
+    /// Whether a repair has removed files from the store, so that none of its snapshots can be the
+    /// parent of the next copy.
     pub repaired: bool,
     /// The size after the last prune.
     pub pruned: Size,
@@ -71,11 +75,13 @@ pub(crate) struct State {
     pub identity: Option<Identity>,
     /// The gaps of `good`.
     pub gaps: Gaps,
-    /// A later copy that was not restored because it lacks a file. The next copy does not send its chunks again.
+    /// A later copy that was not restored because it lacks a file. The next copy does not send its
+    /// chunks again.
     pub incomplete: Option<Received>,
     /// The details of `pending`.
     pub arriving: Option<Arriving>,
-    /// The epochs of the last adopt, discard and rewind orders that the mover carried out. Each order applies only once.
+    /// The epochs of the last adopt, discard and rewind orders that the mover carried out. Each
+    /// order applies only once.
     pub adopted: Option<u64>,
     pub discarded: Option<u64>,
     pub rewound: Option<u64>,
@@ -91,7 +97,8 @@ pub(crate) struct State {
     /// This mover's part of a round, from its validation until the round is complete or void.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staged: Option<Staged>,
-    /// The last round whose part this mover has stored and not discarded. A sibling may still ask about that round.
+    /// The last round whose part this mover has stored and not discarded. A sibling may still ask
+    /// about that round.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<(Id, Step)>,
     /// The movers of this member whose volumes had the workload's data at the last copy.
@@ -119,7 +126,8 @@ pub(crate) enum Step {
     Sent,
     /// A primary is ready to pause the application, and starts no pause for another round.
     Ready,
-    /// A primary has done the dry run of the pause. The first mover has chosen the other rounds that share the pause.
+    /// A primary has done the dry run of the pause. The first mover has chosen the other rounds
+    /// that share the pause.
     Measured,
     /// A primary has paused the application, and has captured the files.
     Captured,
@@ -136,7 +144,8 @@ pub(crate) struct Delivery {
     /// `None` from a primary of a release without markers.
     pub position: Option<Position>,
     pub gaps: Gaps,
-    /// The epoch of the owner's order to discard this follower's files, if that order has not been carried out yet.
+    /// The epoch of the owner's order to discard this follower's files, if that order has not been
+    /// carried out yet.
     pub discard: Option<u64>,
 }
 
@@ -148,7 +157,8 @@ pub(crate) struct Staged {
 }
 
 impl State {
-    /// Returns the last good copy as an older copy, for when a copy with `next_files` files replaces it.
+    /// Returns the last good copy as an older copy, for when a copy with `next_files` files
+    /// replaces it.
     pub(crate) fn outgoing(&self, next_files: u64) -> Option<Older> {
         let good = self.whole()?;
         let reason = if next_files * 2 < self.files {
@@ -172,7 +182,8 @@ impl State {
         self.older.iter().map(|copy| copy.listed).collect()
     }
 
-    /// Applies `retention` just after a copy was added to `older`. That newest copy was never shown to a user, so it can be dropped at once. Other dropped copies move to `withdrawn`.
+    /// Applies `retention` just after a copy was added to `older`. That newest copy was never shown
+    /// to a user, so it can be dropped at once. Other dropped copies move to `withdrawn`.
     pub(crate) fn thin_out(&mut self, retention: Retention, now: u64) {
         let mut listed = self.older.clone();
         listed.pop();
@@ -199,7 +210,8 @@ impl State {
         }
     }
 
-    /// The last good copy, unless an earlier release has mixed it with the busy files of the copy before it.
+    /// The last good copy, unless an earlier release has mixed it with the busy files of the copy
+    /// before it.
     pub(crate) fn whole(&self) -> Option<Received> {
         self.good.filter(|_| !self.gaps.is_busy)
     }

@@ -1,5 +1,6 @@
-//! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the copy is the last copy of that handover.
-//! `/snapshots` is for the operator's part in [`crate::snapshot`], and `POST /loan` pins a copy for [`crate::loan`].
+//! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the
+//! copy is the last copy of that handover. `/snapshots` is for the operator's part in
+//! [`crate::snapshot`], and `POST /loan` pins a copy for [`crate::loan`].
 
 use std::{
     fmt::Write as _,
@@ -19,14 +20,16 @@ use crate::{
     snapshot::Snapshots,
 };
 
-/// The maximum number of open connections: the kubelet, the operator and Prometheus, with ample room.
+/// The maximum number of open connections: the kubelet, the operator and Prometheus, with ample
+/// room.
 const MAX_CONNECTIONS: usize = 32;
 /// The size limit of a request, which has a request line and a few headers.
 const MAX_REQUEST_BYTES: u64 = 8 << 10;
 /// The timeout for a request, which comes from within the cluster.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The age of a follower's copy. It grows by the monotonic clock, so a step of the wall clock makes no copy younger.
+/// The age of a follower's copy. It grows by the monotonic clock, so a step of the wall clock makes
+/// no copy younger.
 #[derive(Clone, Copy)]
 pub(crate) struct Age {
     /// The moment at which the follower requested the copy.
@@ -39,7 +42,8 @@ impl Age {
     pub(crate) fn since(as_of: SystemTime) -> Self {
         Self {
             as_of,
-            // If the wall clock has stepped back to before `as_of`, the copy is at least as old as the difference.
+            // If the wall clock has stepped back to before `as_of`, the copy is at least as old as
+            // the difference.
             then: as_of.elapsed().unwrap_or_else(|ahead| ahead.duration()),
             noted: Instant::now(),
         }

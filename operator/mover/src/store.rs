@@ -20,7 +20,8 @@ use crate::{
 
 /// The directory of the repository in the store.
 pub(crate) const REPOSITORY: &str = "repository";
-/// The repository's password for `restic`. It is no secret: the store holds the same data as the volumes next to it.
+/// The repository's password for `restic`. It is no secret: the store holds the same data as the
+/// volumes next to it.
 const PASSWORD: &str = "hanse";
 /// The cost of scrypt is negligible, since a public password needs no protection from guessing.
 const SCRYPT_COST: u32 = 16;
@@ -29,15 +30,19 @@ const SALT_BYTES: usize = 64;
 const NONCE_BYTES: usize = 16;
 /// The version of restic's format that has compression.
 const FORMAT_VERSION: u32 = 2;
-/// An irreducible polynomial of degree 53. restic requires it in a config, but chunks of a fixed size do not use it.
+/// An irreducible polynomial of degree 53. restic requires it in a config, but chunks of a fixed
+/// size do not use it.
 const POLYNOMIAL: u64 = 0x003D_A335_8B4D_C173;
-/// The largest chunk, which is the mean size of restic's chunks. A fixed size suits files that change in place or grow, and costs no rolling hash.
+/// The largest chunk, which is the mean size of restic's chunks. A fixed size suits files that
+/// change in place or grow, and costs no rolling hash.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 /// The smallest chunk. A changed page of a database sends its whole chunk.
 const FINE_CHUNK_BYTES: usize = 64 << 10;
-/// The target for the maximum number of chunks in full volumes. The index of a copy then takes about 30 MB.
+/// The target for the maximum number of chunks in full volumes. The index of a copy then takes
+/// about 30 MB.
 const MAX_CHUNKS: u64 = 1 << 19;
-/// The minimum factor by which the chunk size grows. After a change of the chunk size, each changed file is sent whole once.
+/// The minimum factor by which the chunk size grows. After a change of the chunk size, each changed
+/// file is sent whole once.
 const COARSER_BY: usize = 4;
 /// The size of a pack. A primary holds about six packs in memory for each follower, 48 MiB.
 const PACK_BYTES: u32 = 8 << 20;
@@ -70,7 +75,8 @@ impl Store {
         })
     }
 
-    /// Chooses the smallest chunks that volumes of this size allow. An existing repository only gets larger chunks.
+    /// Chooses the smallest chunks that volumes of this size allow. An existing repository only
+    /// gets larger chunks.
     pub(crate) fn fit_chunks(&mut self, volume_bytes: u64) -> Result<()> {
         let least = usize::try_from(volume_bytes.div_ceil(MAX_CHUNKS)).unwrap_or(CHUNK_BYTES);
         self.chunk_bytes = least
@@ -101,7 +107,8 @@ impl Store {
         self.state.clone()
     }
 
-    /// Applies `change` to the state, and saves the result to disk before it updates the state in memory.
+    /// Applies `change` to the state, and saves the result to disk before it updates the state in
+    /// memory.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut State)) -> Result<()> {
         let mut state = self.state();
         change(&mut state);
@@ -123,7 +130,8 @@ impl Store {
         open().map_err(of_store)
     }
 
-    /// Infers the cause of a failed write from the store's free space, because rustic's errors do not name the cause.
+    /// Infers the cause of a failed write from the store's free space, because rustic's errors do
+    /// not name the cause.
     pub(crate) fn cause_of_failure(&self) -> Cause {
         let free =
             rustix::fs::statvfs(&self.directory).map(|found| found.f_bavail * found.f_frsize);
@@ -163,7 +171,8 @@ where
     let parent = ParentOptions::default()
         .parents(parents)
         .force(parent.is_none())
-        // rustic_core 0.13 compares inode numbers only with this option set. They tell swapped directories apart.
+        // rustic_core 0.13 compares inode numbers only with this option set. They tell swapped
+        // directories apart.
         .ignore_inode(true);
     let options = BackupOptions::default().no_scan(true).parent_opts(parent);
     repository
@@ -176,7 +185,8 @@ where
         .map_err(of_rustic)
 }
 
-/// Creates the repository. The config is written last, so that an interrupted creation starts again.
+/// Creates the repository. The config is written last, so that an interrupted creation starts
+/// again.
 fn create(files: &Local, chunk_bytes: usize) -> Result<Repository<OpenStatus>> {
     for (id, _) in files.list(FileType::Key)? {
         files.remove(FileType::Key, &id)?;
@@ -199,7 +209,8 @@ fn create(files: &Local, chunk_bytes: usize) -> Result<Repository<OpenStatus>> {
         .map_err(of_rustic)
 }
 
-/// Builds the key file for `PASSWORD`. A key file that rustic creates would take 128 MiB for scrypt at each use.
+/// Builds the key file for `PASSWORD`. A key file that rustic creates would take 128 MiB for scrypt
+/// at each use.
 fn key_file(key: &MasterKey) -> Result<Vec<u8>> {
     let mut file = KeyFile {
         hostname: None,

@@ -44,7 +44,8 @@ pub(crate) fn has_newer_entry(volume: &Path, time: SystemTime) -> io::Result<boo
     Ok(root.metadata()?.modified()? > time || find(&root, 1, &mut is_newer).is_some())
 }
 
-/// Returns a file that existed at `start` and whose inode is not in `seen`. Such a file moved into a directory that the scan had already visited.
+/// Returns a file that existed at `start` and whose inode is not in `seen`. Such a file moved into
+/// a directory that the scan had already visited.
 pub(crate) fn missed_file(
     volumes: &Path,
     seen: &BTreeSet<Inode>,
@@ -72,7 +73,8 @@ fn name_of(entry: &DirEntry) -> &OsStr {
     OsStr::from_bytes(entry.file_name().to_bytes())
 }
 
-/// Returns the path of the first entry that satisfies `matches`. `matches` also gets the entry's directory and device. Unreadable directories are skipped.
+/// Returns the path of the first entry that satisfies `matches`. `matches` also gets the entry's
+/// directory and device. Unreadable directories are skipped.
 fn find(
     directory: &File,
     depth: usize,

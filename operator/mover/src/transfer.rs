@@ -24,7 +24,8 @@ use crate::{
 
 /// The timeout for the offer, which follows the handshake at once.
 const OFFER_PATIENCE: Duration = Duration::from_secs(10);
-/// The timeout for the next call of a primary that still sends keepalives. The primary may read two terabytes at 100 MB/s and find no change.
+/// The timeout for the next call of a primary that still sends keepalives. The primary may read two
+/// terabytes at 100 MB/s and find no change.
 pub(crate) const CALL_PATIENCE: Duration = Duration::from_hours(6);
 
 pub(crate) fn transfer(
@@ -61,7 +62,8 @@ pub(crate) fn transfer(
         }
         Some(_) => {}
     }
-    // A primary without markers may have missed writes through `mmap`, so the first copy after its upgrade reads every file.
+    // A primary without markers may have missed writes through `mmap`, so the first copy after its
+    // upgrade reads every file.
     let held = state.arriving.map(|copy| copy.identity).or(state.identity);
     let is_upgraded = offered.is_some() && held.is_some_and(|held| held.position.number() == 0);
     let parent = state.incomplete.or(state.pending).or(state.good);

@@ -14,14 +14,16 @@ use crate::{
     store::{CHUNK_BYTES, Indexed},
 };
 
-/// The maximum nesting depth of directories. Each level takes a stack frame on a follower and a file descriptor on a primary.
+/// The maximum nesting depth of directories. Each level takes a stack frame on a follower and a
+/// file descriptor on a primary.
 pub(crate) const MAX_DEPTH: usize = 256;
 
 /// The nodes of a directory, by name. A map would take twice the memory.
 #[derive(Default)]
 pub(crate) struct Entries {
     nodes: Vec<Node>,
-    /// Whether restic has escaped a byte in any name. Otherwise a search need not unescape each name that it passes.
+    /// Whether restic has escaped a byte in any name. Otherwise a search need not unescape each
+    /// name that it passes.
     has_escapes: bool,
 }
 

@@ -17,15 +17,19 @@ use crate::{
     validation,
 };
 
-/// A prune is due when the packs have grown by a quarter, so that its cost is proportional to the bytes received.
+/// A prune is due when the packs have grown by a quarter, so that its cost is proportional to the
+/// bytes received.
 const GROWTH_DIVISOR: u64 = 4;
 /// The growth that is not worth a prune: two packs.
 const MIN_GROWTH_BYTES: u64 = 16 << 20;
-/// The number of new index files above which a prune is due. Each copy adds an index file, and the primary needs one round trip to read each index file.
+/// The number of new index files above which a prune is due. Each copy adds an index file, and the
+/// primary needs one round trip to read each index file.
 const MAX_NEW_INDEX_FILES: usize = 16;
-/// The percentage of unused data that a prune leaves, to avoid rewriting packs that are nearly full.
+/// The percentage of unused data that a prune leaves, to avoid rewriting packs that are nearly
+/// full.
 const MAX_UNUSED_PERCENT: u64 = 10;
-/// The maximum percentage of the repository that one prune rewrites. The store needs that much free space.
+/// The maximum percentage of the repository that one prune rewrites. The store needs that much free
+/// space.
 const MAX_REPACK_PERCENT: u64 = 25;
 
 pub(crate) fn after_success(store: &mut Store) -> Result<()> {
@@ -45,7 +49,8 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
         }
         Some(Cause::StoreFull) => return make_room(store, None),
         Some(Cause::Damaged) => remove_damaged_files(store)?,
-        // The packs of an unfinished transfer enter the index, so that the next transfer does not send their blobs again.
+        // The packs of an unfinished transfer enter the index, so that the next transfer does not
+        // send their blobs again.
         Some(Cause::Interrupted | Cause::PrimaryFailed) => rebuild_index(store)?,
         Some(Cause::Invalid | Cause::StoreFailed | Cause::VolumeFull | Cause::VolumeFailed)
         | None => {}
@@ -57,7 +62,9 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
     Ok(())
 }
 
-/// Frees space in a full store. Removes the leftovers of the failed transfer, and then the first of these that exists: the withdrawn copies, the incomplete copy, or one older copy other than `needed`. The first prune frees the space to write the state.
+/// Frees space in a full store. Removes the leftovers of the failed transfer, and then the first of
+/// these that exists: the withdrawn copies, the incomplete copy, or one older copy other than
+/// `needed`. The first prune frees the space to write the state.
 pub(crate) fn make_room(store: &mut Store, needed: Option<Id>) -> Result<()> {
     forget(store)?;
     prune(store, 0)?;
@@ -74,7 +81,8 @@ pub(crate) fn make_room(store: &mut Store, needed: Option<Id>) -> Result<()> {
     prune(store, 0).and_then(|()| prune(store, MAX_REPACK_PERCENT))
 }
 
-/// Drops the older copies that a repair has left incomplete, because no prune works while a snapshot lacks a blob.
+/// Drops the older copies that a repair has left incomplete, because no prune works while a
+/// snapshot lacks a blob.
 pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<()> {
     let (repository, mut kept) = (store.indexed()?, store.state().older);
     kept.retain(|copy| {
@@ -89,7 +97,8 @@ pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<(
     forget(store)
 }
 
-/// Deletes the damaged packs and index files, and rebuilds the index without their blobs, so that the next copy sends those blobs again.
+/// Deletes the damaged packs and index files, and rebuilds the index without their blobs, so that
+/// the next copy sends those blobs again.
 pub(crate) fn remove_damaged_files(store: &mut Store) -> Result<()> {
     store.update(|state| (state.repaired, state.incomplete) = (true, None))?;
     let (files, repository) = (&store.files, store.repository()?);
@@ -116,8 +125,8 @@ fn rebuild_index(store: &Store) -> Result<()> {
         .map_err(of_rustic)
 }
 
-/// Removes every snapshot but the last good copy, the pending copy, the staged copy, the last incomplete copy, and the older and
-/// withdrawn copies.
+/// Removes every snapshot but the last good copy, the pending copy, the staged copy, the last
+/// incomplete copy, and the older and withdrawn copies.
 fn forget(store: &Store) -> Result<()> {
     let state = store.state();
     for (id, _) in store.files.list(FileType::Snapshot)? {

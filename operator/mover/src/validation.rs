@@ -19,7 +19,8 @@ use crate::{
     tree::{self, invalid},
 };
 
-/// The maximum number of entries in a copy: about the number of inodes in a terabyte of ext4. Without a limit, shared subtrees could multiply the entries without bound.
+/// The maximum number of entries in a copy: about the number of inodes in a terabyte of ext4.
+/// Without a limit, shared subtrees could multiply the entries without bound.
 const MAX_ENTRIES: u64 = 64 << 20;
 /// The maximum number of trees that a follower caches as valid. They take about 15 MB.
 const MAX_KNOWN_TREES: usize = 100_000;
@@ -70,7 +71,8 @@ impl KnownTrees {
         Ok(())
     }
 
-    /// Checks the trees of a copy that are not yet known. With `read_data`, it checks all trees and also decrypts every chunk.
+    /// Checks the trees of a copy that are not yet known. With `read_data`, it checks all trees and
+    /// also decrypts every chunk.
     pub(crate) fn validate(
         &mut self,
         repository: &Indexed,

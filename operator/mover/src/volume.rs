@@ -1,7 +1,7 @@
 //! The mounted volumes and their markers.
 //!
-//! A marker is an extended attribute of the volume's root, which no application sees. Only a file system without extended attributes
-//! gets a directory for it.
+//! A marker is an extended attribute of the volume's root, which no application sees. Only a file
+//! system without extended attributes gets a directory for it.
 
 use std::{
     ffi::OsString,
@@ -67,7 +67,8 @@ pub(crate) fn has_files(volumes: &Path) -> Result<bool> {
     Ok(false)
 }
 
-/// Whether a volume is a `tmpfs`, which writes no page back, so that writes through `mmap` need not change a file's times.
+/// Whether a volume is a `tmpfs`, which writes no page back, so that writes through `mmap` need not
+/// change a file's times.
 pub(crate) fn hides_mapped_writes(directory: &Path) -> Result<bool> {
     const TMPFS_MAGIC: u32 = 0x0102_1994;
     for volume in list(directory)? {
@@ -104,7 +105,8 @@ impl Volume {
     }
 }
 
-/// Reads a volume's marker. A marker that cannot be parsed counts as missing, which is the safe result for both a primary and a follower.
+/// Reads a volume's marker. A marker that cannot be parsed counts as missing, which is the safe
+/// result for both a primary and a follower.
 fn read_marker(volume: &Path) -> io::Result<Option<Identity>> {
     let text = match xattrs::get(&File::open(volume)?, MARKER)? {
         Some(text) => text,

@@ -1,4 +1,5 @@
-//! Extended attributes. The `user.` attributes and POSIX ACLs are copied. Security labels are not copied, because they are specific to each node.
+//! Extended attributes. The `user.` attributes and POSIX ACLs are copied. Security labels are not
+//! copied, because they are specific to each node.
 
 use std::{collections::BTreeMap, fs::File, io};
 
@@ -68,7 +69,8 @@ pub(crate) fn record(file: &File, node: &mut Node) -> io::Result<()> {
     Ok(())
 }
 
-/// Sets the attributes of `file` to the attributes in `node`. Ignores names that a well-behaved primary never sends.
+/// Sets the attributes of `file` to the attributes in `node`. Ignores names that a well-behaved
+/// primary never sends.
 pub(crate) fn restore(file: &File, node: &Node) -> io::Result<()> {
     let mut found = read(file)?;
     for attribute in &node.meta.extended_attributes {

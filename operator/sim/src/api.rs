@@ -6,14 +6,17 @@
 //!                                       cluster (controllers, kubelets), outside of the operator
 //! ```
 //!
-//! It gets, lists, watches, creates, replaces, patches (merge and server-side apply) and deletes, as Kubernetes does, with
-//! resource versions, generations, finalizers, managed fields and preconditions. It never loses a stored object: its etcd is not
-//! part of the simulation. It validates nothing.
+//! It gets, lists, watches, creates, replaces, patches (merge and server-side apply) and deletes,
+//! as Kubernetes does, with resource versions, generations, finalizers, managed fields and
+//! preconditions. It never loses a stored object: its etcd is not part of the simulation. It
+//! validates nothing.
 //!
 //! - [`request`]: parses an HTTP request.
 //! - [`kinds`]: the served kinds, and the discovery documents.
-//! - [`store`], [`selector`], [`fields`]: the objects, the label selectors of lists and watches, and the managers of fields.
-//! - [`watching`]: the stream of a watch. [`turns`]: whether two operators act on one cluster at once.
+//! - [`store`], [`selector`], [`fields`]: the objects, the label selectors of lists and watches,
+//!   and the managers of fields.
+//! - [`watching`]: the stream of a watch. [`turns`]: whether two operators act on one cluster at
+//!   once.
 
 use std::sync::Arc;
 
@@ -104,8 +107,8 @@ impl ApiServer {
         let (server, operator) = (self.clone(), operator.to_owned());
         let service = tower::service_fn(move |request: http::Request<Body>| {
             let path = request.uri().path();
-            // By the first two they find out whose turn it is, and who they are; in the third the one with a replica notes how far that is.
-            // Both record their promises.
+            // By the first two they find out whose turn it is, and who they are; in the third the
+            // one with a replica notes how far that is. Both record their promises.
             let own = [
                 "/leases",
                 "/secrets",

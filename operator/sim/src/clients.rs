@@ -1,5 +1,7 @@
-//! The requests of a simulated member's owner: to put, change and remove workloads, to grant hosting to other owners, and to
-//! cordon and drain the member. Some workloads are put into the ledger, where every command and its answer is known; the other workloads and all other requests are written into the API server, as with kubectl.
+//! The requests of a simulated member's owner: to put, change and remove workloads, to grant
+//! hosting to other owners, and to cordon and drain the member. Some workloads are put into the
+//! ledger, where every command and its answer is known; the other workloads and all other requests
+//! are written into the API server, as with kubectl.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -129,8 +131,8 @@ fn manifest(name: &str, random: &Seeded) -> Value {
     })
 }
 
-/// Writes into the API server until the simulation is to come to rest; then the member takes part again, so that everything
-/// can be placed.
+/// Writes into the API server until the simulation is to come to rest; then the member takes part
+/// again, so that everything can be placed.
 pub async fn run_kubectl(member: &SimulatedMember) {
     let kubectl = Kubectl::new(member);
     let has_data = member.scene.with(|seen| seen.volumes.is_some());
@@ -148,7 +150,8 @@ pub async fn run_kubectl(member: &SimulatedMember) {
     .await;
     let random = &member.orders;
     let longest = if member.is_quiet { 120_000 } else { 10_000 };
-    // A member that rotates its key loses its connections, which is a second fault beside a gray failure.
+    // A member that rotates its key loses its connections, which is a second fault beside a gray
+    // failure.
     let may_rotate = !member.scene.with(|seen| seen.is_gray);
     while member.scene.pause(random.millis(500, longest)).await {
         // A request that is refused is not repeated.
@@ -185,7 +188,8 @@ pub async fn retire_key(member: &SimulatedMember) {
     }
 }
 
-/// Leaves the federation when this member is not wanted any more: its sponsor cannot revoke a voter of another owner.
+/// Leaves the federation when this member is not wanted any more: its sponsor cannot revoke a voter
+/// of another owner.
 pub async fn leave(member: &SimulatedMember, uplink: &Uplink) {
     while member
         .scene
@@ -259,7 +263,8 @@ impl Kubectl {
         members.patch(name, &self.as_person, &patch).await.map(drop)
     }
 
-    /// As `kubectl hanse rotate-key` does. Returns `false` while the status of the `Member` names no key.
+    /// As `kubectl hanse rotate-key` does. Returns `false` while the status of the `Member` names
+    /// no key.
     async fn rotate_key(&self) -> kube::Result<bool> {
         let members: Api<Member> = Api::all(self.client.clone());
         let key = members

@@ -1,8 +1,9 @@
-//! The rest of a simulated cluster: the controllers and kubelets that act on the objects in its API server, whether or not an
-//! operator runs.
+//! The rest of a simulated cluster: the controllers and kubelets that act on the objects in its API
+//! server, whether or not an operator runs.
 //!
-//! A Deployment's pods start some time after it asks for them, and end within their grace period after it does not any more. One
-//! thing is easier than with real machines: after a power cut the operator is faster than the kubelets (docs/development/robustness.md).
+//! A Deployment's pods start some time after it asks for them, and end within their grace period
+//! after it does not any more. One thing is easier than with real machines: after a power cut the
+//! operator is faster than the kubelets (docs/development/robustness.md).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +31,8 @@ use crate::{
 /// The namespaces of every cluster.
 const NAMESPACES: [&str; 4] = ["default", "hanse-system", "kube-system", "shop"];
 
-/// How long after a power cut nothing but the operator runs: longer than its API server may be down meanwhile.
+/// How long after a power cut nothing but the operator runs: longer than its API server may be down
+/// meanwhile.
 const KUBELETS_WAIT: Duration = Duration::from_secs(6);
 
 /// The pods of one Deployment.

@@ -1,7 +1,8 @@
-//! Simulations with `spec.data`: each owner has a workload with a volume, and makes each decision that its status asks for.
+//! Simulations with `spec.data`: each owner has a workload with a volume, and makes each decision
+//! that its status asks for.
 //!
-//! Until the simulation is calm, the owner also loses claims, deletes the workload and creates it again, and asks for a resync or a
-//! handover at any time.
+//! Until the simulation is calm, the owner also loses claims, deletes the workload and creates it
+//! again, and asks for a resync or a handover at any time.
 
 use std::time::Duration;
 
@@ -62,7 +63,8 @@ fn key_of(member: &SimulatedMember) -> WorkloadKey {
     key.parse().expect("a valid key")
 }
 
-/// Keeps the owner's workload, and does what `kubectl hanse promote`, `accept-loss` and `resync` do. Never ends in a simulation with data.
+/// Keeps the owner's workload, and does what `kubectl hanse promote`, `accept-loss` and `resync`
+/// do. Never ends in a simulation with data.
 pub async fn run(member: &SimulatedMember) {
     if member.scene.with(|seen| seen.volumes.is_none()) {
         return;
@@ -137,7 +139,8 @@ async fn keep_database(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
     }
 }
 
-/// The founder's owner creates its workload, and pins, unpins, moves and edits it until the simulation is calm.
+/// The founder's owner creates its workload, and pins, unpins, moves and edits it until the
+/// simulation is calm.
 async fn change_patience(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
     if !member.founds {
         return;
@@ -198,7 +201,8 @@ fn needed_decision(status: &FederatedWorkloadStatus) -> Option<Value> {
         let newest = living
             .filter(|copy| copy.as_of.is_some())
             .max_by_key(|copy| &copy.as_of);
-        // This owner cannot make sure that a lost host is off, so it replaces only a host that stops by itself.
+        // This owner cannot make sure that a lost host is off, so it replaces only a host that
+        // stops by itself.
         let has_follower = newest.is_some_and(|copy| copy.state != CopyState::Diverged);
         let lost = status
             .failover
@@ -235,7 +239,8 @@ fn whim(data: &DataStatus, random: &Seeded) -> Option<Value> {
     })
 }
 
-/// The annotation of a request. Some resyncs use the field in `spec.data`, which passes no check of the operator.
+/// The annotation of a request. Some resyncs use the field in `spec.data`, which passes no check of
+/// the operator.
 fn as_patch(request: &Value, random: &Seeded) -> Value {
     match request["resync"]["member"].as_str() {
         Some(member) if random.chance(30) => {

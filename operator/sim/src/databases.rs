@@ -1,7 +1,9 @@
-//! The databases of a simulation with `data.commit: Quorum`: each `Cluster` runs a server that obeys its specification a little late.
+//! The databases of a simulation with `data.commit: Quorum`: each `Cluster` runs a server that
+//! obeys its specification a little late.
 //!
-//! No fence works here, and replication passes every partition, so a primary that was replaced goes on until its own member hears of that.
-//! The owner never accepts a loss. The check: each acknowledged write is in the latest primary.
+//! No fence works here, and replication passes every partition, so a primary that was replaced goes
+//! on until its own member hears of that. The owner never accepts a loss. The check: each
+//! acknowledged write is in the latest primary.
 
 mod server;
 

@@ -1,6 +1,7 @@
 //! A simulated disk that loses unsynced writes when its machine loses power.
 //!
-//! A write is durable once its file is synced. A power cut keeps some of the later writes and loses the others, and may keep only the first sectors of a write, as a disk with a write cache does.
+//! A write is durable once its file is synced. A power cut keeps some of the later writes and loses
+//! the others, and may keep only the first sectors of a write, as a disk with a write cache does.
 
 use std::{
     collections::BTreeMap,
@@ -102,7 +103,8 @@ impl SimulatedDisk {
         self.0.lock().process
     }
 
-    /// Kills the process. To be called before it ends, so that nothing it does while it ends reaches the disk.
+    /// Kills the process. To be called before it ends, so that nothing it does while it ends
+    /// reaches the disk.
     pub fn kill(&self) {
         self.0.lock().process += 1;
     }

@@ -1,4 +1,5 @@
-//! The faults of a simulation, all decided by its seed before it begins, so that they can be read as a list.
+//! The faults of a simulation, all decided by its seed before it begins, so that they can be read
+//! as a list.
 
 use std::{fmt, slice, time::Duration};
 
@@ -7,22 +8,25 @@ use crate::{api::Service, seeded::Seeded};
 /// Something that happens to the machines or the network.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process is killed, and started again a second later. Its writes stay in the machine's page cache, and its cluster runs on.
+    /// A process is killed, and started again a second later. Its writes stay in the machine's page
+    /// cache, and its cluster runs on.
     Kill(String),
     /// A process is stopped, and its cluster runs on.
     Stop(String),
     /// It goes on.
     Continue(String),
-    /// The operators of a member are stopped, and its cluster has no power meanwhile: they can be stopped for longer than it takes until
-    /// others do their work, and remember what was before.
+    /// The operators of a member are stopped, and its cluster has no power meanwhile: they can be
+    /// stopped for longer than it takes until others do their work, and remember what was before.
     Suspend(String),
     /// They go on, and their cluster does.
     Resume(String),
     /// A cluster loses power: all processes end, and what disks had not synced may be lost.
     CutPower(String),
-    /// The machine of one operator loses power, and its cluster runs on. Only where another machine has a second operator.
+    /// The machine of one operator loses power, and its cluster runs on. Only where another machine
+    /// has a second operator.
     LoseNode(String),
-    /// A cluster loses power and, for good, the files of its replica of the ledger whose names end so.
+    /// A cluster loses power and, for good, the files of its replica of the ledger whose names end
+    /// so.
     LoseReplica(String, &'static str),
     /// A snapshot of its volume is taken.
     CopyVolume(String),
@@ -94,8 +98,9 @@ impl fmt::Display for Fault {
     }
 }
 
-/// How old a copy of a volume must be for a replica in it to be taken for an older one, whatever happened since: operators note every 2 s how
-/// far they are, and an API server may not answer for a while.
+/// How old a copy of a volume must be for a replica in it to be taken for an older one, whatever
+/// happened since: operators note every 2 s how far they are, and an API server may not answer for
+/// a while.
 const COPY_IS_OLD: Duration = Duration::from_secs(8);
 
 /// The machines of one member with an operator each. The first is named like the member.
@@ -121,8 +126,8 @@ pub fn plan(
         let mut until = at + random.millis(300, longest);
         for (fault, repair) in trouble(random, members) {
             if fault == Fault::IsolateLeader {
-                // Until another leads, has declared it lost and fenced, and given its work to others: about 20 s, in which
-                // nothing else fails or is repaired.
+                // Until another leads, has declared it lost and fenced, and given its work to
+                // others: about 20 s, in which nothing else fails or is repaired.
                 began = repaired.max(at) + Duration::from_millis(100);
                 until = began + random.millis(18_000, 32_000);
                 at = until;
@@ -132,7 +137,8 @@ pub fn plan(
                 until = at + random.millis(100, 1_500);
             }
             if matches!(fault, Fault::Serve(..)) {
-                // As long as it may be for a `Single` to be stopped in time (docs/guides/failover.md).
+                // As long as it may be for a `Single` to be stopped in time
+                // (docs/guides/failover.md).
                 until = at + random.millis(300, 3_000);
             }
             repaired = repaired.max(until);
@@ -144,8 +150,9 @@ pub fn plan(
     planned
 }
 
-/// The loss of one replica between `from` and `to`, or its replacement by a copy from `from`. Once in a simulation at most, and not before there are three voters:
-/// the replicas of a majority are what was decided.
+/// The loss of one replica between `from` and `to`, or its replacement by a copy from `from`. Once
+/// in a simulation at most, and not before there are three voters: the replicas of a majority are
+/// what was decided.
 #[must_use]
 pub fn loss(
     random: &Seeded,
@@ -172,7 +179,8 @@ pub fn loss(
     ]
 }
 
-/// That one member, and not the founder, is no longer wanted from some time between `from` and `to` on.
+/// That one member, and not the founder, is no longer wanted from some time between `from` and `to`
+/// on.
 #[must_use]
 pub fn farewell(
     random: &Seeded,

@@ -1,7 +1,10 @@
-//! The history of the clients' commands and the ledger's answers, and the check that this history is linearizable.
+//! The history of the clients' commands and the ledger's answers, and the check that this history
+//! is linearizable.
 //!
-//! An accepted command has the index of its entry, which orders all of them: the history is linearizable if that order
-//! does not contradict the times at which they were asked and answered, if no two answers have the same entry, and if each accepted command shows in the state that follows.
+//! An accepted command has the index of its entry, which orders all of them: the history is
+//! linearizable if that order does not contradict the times at which they were asked and answered,
+//! if no two answers have the same entry, and if each accepted command shows in the state that
+//! follows.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -20,7 +23,8 @@ pub struct Asked {
     pub command: Command,
     /// When.
     pub asked: Duration,
-    /// When it was answered, and what; `None` while it is not, and for ever if its operator ended first.
+    /// When it was answered, and what; `None` while it is not, and for ever if its operator ended
+    /// first.
     pub answered: Option<(Duration, Outcome)>,
 }
 
@@ -87,7 +91,8 @@ impl History {
                 ));
             }
         }
-        // Going back from the newest entry: nothing may be answered before what is older in the log was asked.
+        // Going back from the newest entry: nothing may be answered before what is older in the log
+        // was asked.
         let mut earliest_answer = Duration::MAX;
         for (index, (answered, asked)) in entries.iter().rev() {
             if earliest_answer < asked.asked {

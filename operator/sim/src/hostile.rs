@@ -1,7 +1,8 @@
-//! An owner with one of three votes that tries to break the promise of `SECURITY.md`, and the two honest owners.
+//! An owner with one of three votes that tries to break the promise of `SECURITY.md`, and the two
+//! honest owners.
 //!
-//! It has the voter `amber`, which leads in most seeds, and the plain member `dune`. Both forge calls between voters ([`calls`]), and
-//! `amber` lies to members ([`lies`]).
+//! It has the voter `amber`, which leads in most seeds, and the plain member `dune`. Both forge
+//! calls between voters ([`calls`]), and `amber` lies to members ([`lies`]).
 
 pub mod calls;
 pub mod lies;

@@ -29,7 +29,8 @@ pub fn check(scene: &Scene, operators: &BTreeMap<String, SimulatedMember>) -> Re
                 "the private key of {name} is in the cluster of {other}"
             ));
         }
-        // Two operators of a member have it in a Secret of their cluster. So it would be found elsewhere, too.
+        // Two operators of a member have it in a Secret of their cluster. So it would be found
+        // elsewhere, too.
         if machine != name && !is_in(&clusters[name]) {
             return Err(format!("the operators of {name} share no key"));
         }

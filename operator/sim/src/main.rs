@@ -1,9 +1,11 @@
-//! Runs simulations by the thousand: `cargo run --release -p hanse-sim -- --seeds 0..10000 --jobs 2`.
+//! Runs simulations by the thousand: `cargo run --release -p hanse-sim -- --seeds 0..10000 --jobs
+//! 2`.
 //!
-//! One line for each that fails, with its seed. `--seed N --trace` runs one and shows what its operators and the
-//! simulation said, by simulated time. Fails if any simulation does.
+//! One line for each that fails, with its seed. `--seed N --trace` runs one and shows what its
+//! operators and the simulation said, by simulated time. Fails if any simulation does.
 //!
-//! Each seed runs in a process of its own, so it inherits no state from another seed, and its memory is freed when it ends.
+//! Each seed runs in a process of its own, so it inherits no state from another seed, and its
+//! memory is freed when it ends.
 
 #![allow(clippy::print_stdout, reason = "a report on the terminal")]
 
@@ -30,7 +32,8 @@ use tracing_subscriber::{
     fmt::{format::Writer, time::FormatTime},
 };
 
-/// Simulates federations: real operators on simulated machines, disks and networks. A seed decides everything.
+/// Simulates federations: real operators on simulated machines, disks and networks. A seed decides
+/// everything.
 #[derive(Parser)]
 #[command(name = "hanse-sim")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -68,7 +71,8 @@ struct Arguments {
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
-    /// Switches on a fault in the code, to see that it is found: a name of `hanse_core::mutation::Mutation`.
+    /// Switches on a fault in the code, to see that it is found: a name of
+    /// `hanse_core::mutation::Mutation`.
     #[arg(long, value_parser = mutation)]
     mutation: Option<Mutation>,
     /// Shows what is said, by simulated time; `RUST_LOG` chooses otherwise.

@@ -1,4 +1,5 @@
-//! One machine of a simulated member: an operator, and on the first of its machines the clients of its owner.
+//! One machine of a simulated member: an operator, and on the first of its machines the clients of
+//! its owner.
 
 use std::{
     path::{Path, PathBuf},
@@ -68,9 +69,11 @@ pub(crate) fn wall_clock() -> Clock {
 pub struct SimulatedMember {
     /// Its name.
     pub name: String,
-    /// The name of this machine in the network: that of the member, unless its operator is the second.
+    /// The name of this machine in the network: that of the member, unless its operator is the
+    /// second.
     pub machine: String,
-    /// The name of the Secret and of the `Lease` that its two operators share; `None` if it has one.
+    /// The name of the Secret and of the `Lease` that its two operators share; `None` if it has
+    /// one.
     pub shared: Option<&'static str>,
     /// Its owner.
     pub owner: String,
@@ -78,8 +81,8 @@ pub struct SimulatedMember {
     pub attributes: Attributes,
     /// Whether it founds the federation.
     pub founds: bool,
-    /// Whether its owner seldom asks for anything. Commands that no quorum answers end a stream, which hides what a stream
-    /// without commands would do.
+    /// Whether its owner seldom asks for anything. Commands that no quorum answers end a stream,
+    /// which hides what a stream without commands would do.
     pub is_quiet: bool,
     /// The members that it invites, each with its owner.
     pub invites: Vec<(String, String)>,
@@ -95,7 +98,8 @@ pub struct SimulatedMember {
     pub files: PathBuf,
     /// How often its machine was turned on.
     pub starts: Arc<AtomicU32>,
-    /// Whether the build it starts with is older than those of others. It is upgraded with the next start.
+    /// Whether the build it starts with is older than those of others. It is upgraded with the next
+    /// start.
     pub is_outdated: bool,
     /// The level that the older build knows.
     pub old_level: Level,
@@ -151,7 +155,8 @@ impl SimulatedMember {
         }
     }
 
-    /// The first steps of an owner: describing the member, granting hosting, and inviting other members.
+    /// The first steps of an owner: describing the member, granting hosting, and inviting other
+    /// members.
     pub(crate) async fn settle_in(&self, uplink: &Uplink, own: &Peer) -> anyhow::Result<()> {
         let invited = self.scene.with(|seen| seen.invitations.clone());
         for (name, owner) in &self.invites {
@@ -277,7 +282,8 @@ impl SimulatedMember {
             admin_listen: "0.0.0.0:7444".into(),
             entry,
             attributes: self.attributes.clone(),
-            // An election takes the same time with every lease, so gray failures are tried with the default timings.
+            // An election takes the same time with every lease, so gray failures are tried with the
+            // default timings.
             timings: AskedTimings {
                 lease: is_short.then_some(LEASE),
                 heartbeat: is_short.then_some(Duration::from_millis(300)),

@@ -6,8 +6,9 @@
 //!      └───────── a pipe for each connection ─────────┘
 //! ```
 //!
-//! When a process is killed, its connections say nothing to the other side, as when a machine is gone. Whatever a library
-//! drops then, in an order that depends on what else this process of the simulator has run, sends no message.
+//! When a process is killed, its connections say nothing to the other side, as when a machine is
+//! gone. Whatever a library drops then, in an order that depends on what else this process of the
+//! simulator has run, sends no message.
 
 use std::{
     io,
@@ -31,7 +32,8 @@ use crate::disk::{ProcessId, SimulatedDisk};
 /// The port of every member for its peers.
 pub const PEER_PORT: u16 = 7443;
 
-/// The most that is read of a connection at once: more than what is written at once, a record of TLS.
+/// The most that is read of a connection at once: more than what is written at once, a record of
+/// TLS.
 const BUFFER: usize = 32 * 1024;
 
 /// The connections that a machine keeps until its process accepts them.
@@ -39,7 +41,8 @@ const BACKLOG: usize = 128;
 
 type Job = BoxFuture<'static, ()>;
 
-/// The connection of a machine to the network, which outlasts its processes. Clones share that connection.
+/// The connection of a machine to the network, which outlasts its processes. Clones share that
+/// connection.
 #[derive(Clone, Default)]
 pub struct NetworkCard(Arc<Mutex<Option<mpsc::UnboundedSender<Job>>>>);
 
@@ -163,7 +166,8 @@ impl Network for SimulatedNetwork {
     }
 }
 
-/// Carries what a process sends and receives until both sides have ended, or the process has dropped its end.
+/// Carries what a process sends and receives until both sides have ended, or the process has
+/// dropped its end.
 async fn carry(
     socket: Socket,
     mut sent: mpsc::UnboundedReceiver<Bytes>,
@@ -193,7 +197,8 @@ async fn carry(
     }
 }
 
-/// A process's end of a connection. The bytes of one write arrive together, however many they are, because the lengths of TLS messages vary from run to run.
+/// A process's end of a connection. The bytes of one write arrive together, however many they are,
+/// because the lengths of TLS messages vary from run to run.
 struct Pipe {
     received: mpsc::UnboundedReceiver<Bytes>,
     /// The bytes that were received and not read yet.

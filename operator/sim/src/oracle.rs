@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{clients::mode_of, scene::Seen};
 
-/// A term that a voter was in for longer is on its disk. In the first moment it may not be, and then nobody was told either.
+/// A term that a voter was in for longer is on its disk. In the first moment it may not be, and
+/// then nobody was told either.
 const STORED_WITHIN: Duration = Duration::from_millis(100);
 
 /// Remembers what each replica was seen to have applied.

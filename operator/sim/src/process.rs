@@ -1,7 +1,8 @@
-//! One process on a simulated machine: a runtime whose clock may run fast or slow, and which can be stopped for a while.
+//! One process on a simulated machine: a runtime whose clock may run fast or slow, and which can be
+//! stopped for a while.
 //!
-//! turmoil gives all its hosts the same time in each step. So operators have runtimes of their own, and turmoil is their network
-//! ([`network`](crate::network)).
+//! turmoil gives all its hosts the same time in each step. So operators have runtimes of their own,
+//! and turmoil is their network ([`network`](crate::network)).
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use tracing::info_span;
 
 use crate::{seeded::Seeded, world::elapsed};
 
-/// The clock by which the processes of a machine measure time. Its reading does not depend on these processes.
+/// The clock by which the processes of a machine measure time. Its reading does not depend on these
+/// processes.
 #[derive(Debug, Clone, Copy)]
 pub struct MachineClock {
     per_mille: u64,
@@ -54,7 +56,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts `software` on the machine `name` with this clock. `random` decides in which order its tasks run.
+    /// Starts `software` on the machine `name` with this clock. `random` decides in which order its
+    /// tasks run.
     ///
     /// # Panics
     ///
@@ -130,7 +133,8 @@ impl Process {
         self.stops += 1;
     }
 
-    /// Undoes one [`stop`](Self::stop). Returns whether it goes on: whatever was due meanwhile is due at once.
+    /// Undoes one [`stop`](Self::stop). Returns whether it goes on: whatever was due meanwhile is
+    /// due at once.
     pub fn go_on(&mut self) -> bool {
         if self.stops != 1 {
             self.stops = self.stops.saturating_sub(1);

@@ -1,4 +1,5 @@
-//! Checks whether a federation has all its members, whether it is at rest, and whether its answers hold. Each check names the missing fact.
+//! Checks whether a federation has all its members, whether it is at rest, and whether its answers
+//! hold. Each check names the missing fact.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use hanse_core::{
 
 use crate::{databases::Databases, faults::Machines, scene::Scene};
 
-/// The reason for which the federation is incomplete: `None` once all `members` have joined and as many as possible vote.
+/// The reason for which the federation is incomplete: `None` once all `members` have joined and as
+/// many as possible vote.
 #[must_use]
 pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
     let states = scene.states();
@@ -26,14 +28,16 @@ pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
         .then(|| format!("the ledger has {} members and {} voters", known.0, known.1))
 }
 
-/// The reason why the faults of a simulation with databases cannot begin: no write was acknowledged.
+/// The reason why the faults of a simulation with databases cannot begin: no write was
+/// acknowledged.
 #[must_use]
 pub fn not_synchronous(scene: &Scene, _: &[Machines]) -> Option<String> {
     let has_writes = scene.with(|seen| seen.databases.as_ref().is_some_and(Databases::has_writes));
     (!has_writes).then(|| "no database has acknowledged a write".to_owned())
 }
 
-/// The reason for which the federation is not at rest: `None` once every member agrees with the ledger, and the ledger has nothing left to do.
+/// The reason for which the federation is not at rest: `None` once every member agrees with the
+/// ledger, and the ledger has nothing left to do.
 #[must_use]
 pub fn not_at_rest(scene: &Scene, members: &[Machines]) -> Option<String> {
     let states = scene.states();
@@ -55,7 +59,8 @@ pub fn not_at_rest(scene: &Scene, members: &[Machines]) -> Option<String> {
         .or_else(|| names().find_map(|name| unproven(scene, name)))
 }
 
-/// A lease that is not as it should be in the end, or something that a member which stays has to remove.
+/// A lease that is not as it should be in the end, or something that a member which stays has to
+/// remove.
 fn unsettled(
     newest: &State,
     stays: impl Fn(&str) -> bool,
@@ -77,8 +82,8 @@ fn unsettled(
     })
 }
 
-/// Whether the federation is at a lower level than the builds of all its voters know. The build of a voter may be older than that of the
-/// operator that acts for its member.
+/// Whether the federation is at a lower level than the builds of all its voters know. The build of
+/// a voter may be older than that of the operator that acts for its member.
 fn not_raised(scene: &Scene, newest: &State) -> Option<String> {
     let next = level::next(newest)?;
     let level = |name: &MemberName| scene.with(|seen| Some(seen.running.get(name.as_str())?.level));
@@ -94,8 +99,8 @@ fn unproven(scene: &Scene, name: &str) -> Option<String> {
     (told != Told::AsDecided).then(|| format!("what {name} is told is not proven: {told:?}"))
 }
 
-/// How the cluster of a member differs from what the member was told: by what runs, by what is left of what ran, or by what its
-/// owner sees there.
+/// How the cluster of a member differs from what the member was told: by what runs, by what is left
+/// of what ran, or by what its owner sees there.
 fn differs(scene: &Scene, name: &str, newest: &State) -> Option<String> {
     let member: MemberName = name.parse().ok()?;
     scene.with(|seen| {
@@ -113,7 +118,8 @@ fn differs(scene: &Scene, name: &str, newest: &State) -> Option<String> {
         for (key, count) in clusters.flat_map(|(_, cluster)| cluster.running()) {
             *ready.entry(key).or_default() += u64::from(count);
         }
-        // The pending removals of a cluster that is gone are no longer shown, unless the owner has deleted the object itself.
+        // The pending removals of a cluster that is gone are no longer shown, unless the owner has
+        // deleted the object itself.
         let stays = |key: &WorkloadKey| slice.workloads.get(key).is_none_or(|row| !row.removed);
         let owned = slice.workloads.keys().filter(|key| stays(key));
         let owned = owned.map(|key| (key.clone(), ready.get(key).copied().unwrap_or_default()));

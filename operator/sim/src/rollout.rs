@@ -36,7 +36,8 @@ pub fn serve_owners_of_pods(store: &mut Store) {
     store.add_kind(Kind::of::<Job>(true));
 }
 
-/// Creates the workload at revision 1. Each of its three stages has one host, and the second stage waits for an approval.
+/// Creates the workload at revision 1. Each of its three stages has one host, and the second stage
+/// waits for an approval.
 pub fn create(store: &mut Store) -> Result<(), String> {
     let spec = json!({
         "manifests": [deployment(1)],

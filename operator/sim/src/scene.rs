@@ -1,4 +1,5 @@
-//! The simulation's own observations: the running operators, the clients' requests, and the pods in the clusters.
+//! The simulation's own observations: the running operators, the clients' requests, and the pods in
+//! the clusters.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +31,8 @@ pub struct Running {
     pub ledger: watch::Receiver<Option<Ledger>>,
 }
 
-/// The state that the hosts of one simulation share with the loop that runs them. Only one thread uses it.
+/// The state that the hosts of one simulation share with the loop that runs them. Only one thread
+/// uses it.
 #[derive(Clone, Default)]
 pub struct Scene(Arc<Mutex<Seen>>);
 
@@ -71,7 +73,8 @@ pub struct Seen {
     pub is_gray: bool,
     /// In a simulation of a wrong clock, the commands that each member has yet to propose.
     pub orders: Option<BTreeMap<String, Vec<Command>>>,
-    /// The member whose operators are, or were, too slow to stop a `Single` in time. Only a fence in its pods would stop it.
+    /// The member whose operators are, or were, too slow to stop a `Single` in time. Only a fence
+    /// in its pods would stop it.
     pub starved: Option<String>,
 }
 
@@ -152,7 +155,8 @@ impl Scene {
         look(&mut self.0.lock())
     }
 
-    /// Waits for so long, or until clients are to ask for nothing more. Returns whether they may go on.
+    /// Waits for so long, or until clients are to ask for nothing more. Returns whether they may go
+    /// on.
     pub async fn pause(&self, pause: Duration) -> bool {
         let ends = elapsed() + pause;
         while elapsed() < ends && !self.with(|seen| seen.calm) {

@@ -6,7 +6,8 @@ use hanse_operator::environment::Entropy;
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
-/// A random generator for one purpose in one simulation. The draws for one purpose do not change the draws for another purpose, so a change of the clients leaves the faults as they were.
+/// A random generator for one purpose in one simulation. The draws for one purpose do not change
+/// the draws for another purpose, so a change of the clients leaves the faults as they were.
 #[derive(Clone)]
 pub struct Seeded(Arc<Mutex<SmallRng>>);
 
@@ -54,7 +55,8 @@ impl Seeded {
         self.0.lock().random()
     }
 
-    /// An operator's source of keys. Predictable, which is what a simulation is for and nothing else may be.
+    /// An operator's source of keys. Predictable, which is what a simulation is for and nothing
+    /// else may be.
     #[must_use]
     pub fn entropy(&self) -> Entropy {
         let source = self.clone();

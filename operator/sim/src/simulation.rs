@@ -1,4 +1,5 @@
-//! One simulation from its seed: a federation grows, its clients ask, faults happen, all is repaired, and it comes to rest.
+//! One simulation from its seed: a federation grows, its clients ask, faults happen, all is
+//! repaired, and it comes to rest.
 
 mod clocks;
 mod gray;
@@ -42,7 +43,8 @@ const GROWS_WITHIN: Duration = Duration::from_mins(1);
 /// A ledger at rest gets no entry for at least so long: twenty heartbeats of each member.
 const SILENT: Duration = Duration::from_secs(20);
 
-/// For how many seconds faults happen: one of these. Short simulations find as much in the same time, and are easier to read.
+/// For how many seconds faults happen: one of these. Short simulations find as much in the same
+/// time, and are easier to read.
 const TROUBLED: [u64; 4] = [15, 15, 30, 60];
 
 /// How long everything may take to come to rest once all is repaired.
@@ -84,12 +86,14 @@ pub struct Failure {
     pub what: String,
 }
 
-/// Makes the standard library's clock a simulated one, from the first simulation on: HTTP/2 measures time with it.
+/// Makes the standard library's clock a simulated one, from the first simulation on: HTTP/2
+/// measures time with it.
 static CLOCK: LazyLock<SimClocksGuard> = LazyLock::new(SimClocksGuard::init);
 
 /// Runs the simulation of `seed`, with `mutation` switched on. Panics where an operator does.
 ///
-/// A process runs only one simulation, because the seed replaces the randomness of the whole process.
+/// A process runs only one simulation, because the seed replaces the randomness of the whole
+/// process.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     simulate(seed, mutation, Scene::default())
 }
@@ -329,7 +333,8 @@ impl Simulation<'_> {
         self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)
     }
 
-    /// While nobody asks for anything and nothing fails, nothing is written, however often members are heard.
+    /// While nobody asks for anything and nothing fails, nothing is written, however often members
+    /// are heard.
     fn falls_silent(&mut self) -> Result<(), String> {
         let deadline = self.sim.elapsed() + RESTS_WITHIN;
         let (mut height, mut since) = (self.height(), self.sim.elapsed());
@@ -406,7 +411,8 @@ impl Simulation<'_> {
         self.start_again()
     }
 
-    /// Restarts each process that has ended by itself, as a kubelet does. No process may end because it was not admitted, since all members are invited.
+    /// Restarts each process that has ended by itself, as a kubelet does. No process may end
+    /// because it was not admitted, since all members are invited.
     fn start_again(&mut self) -> Result<(), String> {
         let now = self.sim.elapsed();
         let unwanted = self.scene.with(|seen| seen.unwanted.clone());

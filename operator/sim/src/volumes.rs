@@ -1,7 +1,8 @@
-//! The volumes of a simulation: applications write to them, and movers copy them along the gateways' routes.
+//! The volumes of a simulation: applications write to them, and movers copy them along the
+//! gateways' routes.
 //!
-//! It checks that each epoch has one primary, that a new primary lacks only writes after a bound that the ledger reports, and that Hanse
-//! destroys the last copy of no other write.
+//! It checks that each epoch has one primary, that a new primary lacks only writes after a bound
+//! that the ledger reports, and that Hanse destroys the last copy of no other write.
 
 mod volume;
 
@@ -91,7 +92,8 @@ pub struct Volumes {
     consents: BTreeSet<(WorkloadKey, u64)>,
     /// When a claim of each workload was last replaced.
     replaced_ms: BTreeMap<WorkloadKey, u64>,
-    /// When the ledger last decided to remove a workload from a member, with the epoch of that removal.
+    /// When the ledger last decided to remove a workload from a member, with the epoch of that
+    /// removal.
     removals: BTreeMap<Place, (u64, u64)>,
     /// The Deployments of the movers that refuse to serve, by member.
     unready: BTreeMap<String, BTreeSet<Id>>,
@@ -151,7 +153,8 @@ impl Volumes {
             });
         }
         for (place, writes) in deleted {
-            // The owner has asked for the claims of a former follower to go. The planner can judge only by the losses that it has heard of.
+            // The owner has asked for the claims of a former follower to go. The planner can judge
+            // only by the losses that it has heard of.
             let decided_ms = self.removals.get(&place).map_or(now_ms, |(_, time)| *time);
             let replaced_ms = self.replaced_ms.get(&place.0);
             if replaced_ms.is_none_or(|time| time + NOTICED_WITHIN_MS < decided_ms) {
@@ -194,7 +197,8 @@ impl Volumes {
         self.unready.get(member).cloned().unwrap_or_default()
     }
 
-    /// Replaces a volume of `key` by an empty volume or by an old backup. An empty volume may lose its store too.
+    /// Replaces a volume of `key` by an empty volume or by an old backup. An empty volume may lose
+    /// its store too.
     pub fn replace_claim(&mut self, key: &WorkloadKey, random: &Seeded) {
         let places = self.by_place.keys().filter(|(of, _)| of == key);
         let places: Vec<_> = places.cloned().collect();
@@ -228,7 +232,8 @@ impl Volumes {
         self.primaries.len() - self.acknowledged.len()
     }
 
-    /// Binds claims, and drops the volumes and stores whose claim is gone. Returns the writes of these volumes.
+    /// Binds claims, and drops the volumes and stores whose claim is gone. Returns the writes of
+    /// these volumes.
     fn observe_claims(&mut self, store: &mut Store, member: &str) -> Vec<(Place, BTreeSet<u64>)> {
         finish_deletions(store);
         let claims: Vec<_> = store
@@ -370,7 +375,8 @@ impl Volumes {
         if !volume.take_over(orders, now_ms) {
             return;
         }
-        // The owner's consent holds for its whole epoch, also if the store forgets that it was used.
+        // The owner's consent holds for its whole epoch, also if the store forgets that it was
+        // used.
         let consent = (place.0.clone(), orders.adopt.unwrap_or_default());
         if self.given_up.remove(&place.0) {
             self.consents.insert(consent.clone());
@@ -412,7 +418,8 @@ impl Volumes {
         self.check_destroyed(follower, &overwritten, "overwritten")
     }
 
-    /// Fails if Hanse has destroyed the last copy of an acknowledged write, and no command or report has named that loss.
+    /// Fails if Hanse has destroyed the last copy of an acknowledged write, and no command or
+    /// report has named that loss.
     fn check_destroyed(
         &self,
         (key, member): &Place,

@@ -9,7 +9,8 @@ thread_local! {
     static ELAPSED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// The time since the simulation of this thread began. It is the same for all that happens in one step.
+/// The time since the simulation of this thread began. It is the same for all that happens in one
+/// step.
 #[must_use]
 pub fn elapsed() -> Duration {
     ELAPSED.get()

@@ -1,6 +1,7 @@
 //! What simulated federations go through, and that a broken promise would be noticed.
 //!
-//! Each test runs the binary, because a panic in an operator ends its process; the binary tells the seed first.
+//! Each test runs the binary, because a panic in an operator ends its process; the binary tells the
+//! seed first.
 
 use std::{
     ops::Range,
@@ -36,7 +37,8 @@ fn no_promise_is_broken_in_fourteen_more_seeds() {
     assert!(passed, "{said}");
 }
 
-/// Each range of seeds is a nightly job of less than 20 minutes. More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
+/// Each range of seeds is a nightly job of less than 20 minutes. More:
+/// `cargo run --release -p hanse-sim -- --seeds 0..10000`.
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
 fn no_promise_is_broken_in_seeds_16_to_199() {
@@ -74,7 +76,8 @@ fn a_seed_repeats_itself_in_every_mode_whatever_is_logged() {
     }
 }
 
-/// The seed with which it was found last. To begin there saves minutes; after a change of the code it may be a later one.
+/// The seed with which it was found last. To begin there saves minutes; after a change of the code
+/// it may be a later one.
 const fn first_seen(mutation: Mutation) -> u64 {
     match mutation {
         Mutation::HearQuorum => 58,
@@ -86,10 +89,12 @@ const fn first_seen(mutation: Mutation) -> u64 {
     }
 }
 
-/// The simulator's words for the violations that `docs/development/robustness.md` names for a guard.
+/// The simulator's words for the violations that `docs/development/robustness.md` names for a
+/// guard.
 const fn violations(guard: Mutation) -> &'static [&'static str] {
     match guard {
-        // A panic of the engine names its file. A replica that is not open, or that gets no log, stays behind the others.
+        // A panic of the engine names its file. A replica that is not open, or that gets no log,
+        // stays behind the others.
         Mutation::Sync => &[
             "have another history",
             "/openraft",
@@ -126,7 +131,8 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
     }
 }
 
-/// The seed and the report of each failure. A report begins with `seed N`, and the report of a panic has several lines.
+/// The seed and the report of each failure. A report begins with `seed N`, and the report of a
+/// panic has several lines.
 fn failures(said: &str) -> Vec<(u64, String)> {
     let mut failures: Vec<(u64, String)> = Vec::new();
     for line in said.lines() {
@@ -143,11 +149,13 @@ fn failures(said: &str) -> Vec<(u64, String)> {
     failures
 }
 
-/// A missing guard can break another promise first, so the search goes on after such a seed. It ends after ten of them, because the
-/// table in `docs/development/robustness.md` then names a rare violation instead of the usual violation.
+/// A missing guard can break another promise first, so the search goes on after such a seed. It
+/// ends after ten of them, because the table in `docs/development/robustness.md` then names a rare
+/// violation instead of the usual violation.
 const OTHER_FAILURES: usize = 10;
 
-/// Asserts that a seed shows the violation of `guard` while the guard is off, and that this seed passes while the guard is on.
+/// Asserts that a seed shows the violation of `guard` while the guard is off, and that this seed
+/// passes while the guard is on.
 fn assert_is_needed(guard: Mutation, flags: &[&str], mut seeds: Range<u64>) {
     let name = format!("{guard:?}");
     let wanted = violations(guard);

@@ -1,7 +1,10 @@
 //! Detects that this member's identity was copied from another cluster.
 //!
-//! A backup of the operator's namespace that is restored elsewhere, or a copied volume, makes a second cluster that is the same member. The federation would accept both clusters, and both would run the member's workloads. So a membership names its cluster: by the uid of the
-//! namespace `kube-system`, which a restored backup does not bring along. A cluster whose own database was restored is the same cluster.
+//! A backup of the operator's namespace that is restored elsewhere, or a copied volume, makes a
+//! second cluster that is the same member. The federation would accept both clusters, and both
+//! would run the member's workloads. So a membership names its cluster: by the uid of the namespace
+//! `kube-system`, which a restored backup does not bring along. A cluster whose own database was
+//! restored is the same cluster.
 
 use std::time::Duration;
 
@@ -19,9 +22,11 @@ const CLUSTER: &str = "kube-system";
 /// How long a start may wait for an API server that does not answer: the lease goes on meanwhile.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// Ties `membership` to this cluster. An error if it belongs to another one, unless that is the cluster that this one `replaces`.
+/// Ties `membership` to this cluster. An error if it belongs to another one, unless that is the
+/// cluster that this one `replaces`.
 ///
-/// If the API server does not answer, this start goes on without: an unreachable API server is no lost cluster.
+/// If the API server does not answer, this start goes on without: an unreachable API server is no
+/// lost cluster.
 pub(super) async fn claim(
     client: &Client,
     replaces: Option<&str>,

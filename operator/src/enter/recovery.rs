@@ -1,8 +1,10 @@
-//! Carries out the owner's decision to recover the ledger when the missing voters will not return (docs/adr/0026).
+//! Carries out the owner's decision to recover the ledger when the missing voters will not return
+//! (docs/adr/0026).
 //!
-//! `kubectl hanse recover MEMBER` writes the annotation `hanse.dev/recover` on this cluster's `Federation`: the key of that member,
-//! and the ledger that is left. So every operator of this member carries the request out once, and it means nothing afterwards. If
-//! the quorum returns before, the request is withdrawn: it must not wait for the next loss.
+//! `kubectl hanse recover MEMBER` writes the annotation `hanse.dev/recover` on this cluster's
+//! `Federation`: the key of that member, and the ledger that is left. So every operator of this
+//! member carries the request out once, and it means nothing afterwards. If the quorum returns
+//! before, the request is withdrawn: it must not wait for the next loss.
 
 use std::time::Duration;
 
@@ -32,14 +34,16 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The same while one does: for a request that came too late, or too early.
 const TIDY_EVERY: Duration = Duration::from_mins(1);
 
-/// How long an operator that has just started waits for a quorum that may have returned. To elect a leader and to attach to it takes seconds.
+/// How long an operator that has just started waits for a quorum that may have returned. To elect a
+/// leader and to attach to it takes seconds.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(15);
 
 /// The ledger to go on with, and the one to leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Request {
     with: PublicKey,
-    /// The first index of the ledger that this member followed when its owner decided; 0 if none ever went on alone.
+    /// The first index of the ledger that this member followed when its owner decided; 0 if none
+    /// ever went on alone.
     instead_of: u64,
 }
 
@@ -60,15 +64,18 @@ enum Course {
     Follow(Succession),
     /// The replica of this seat goes on.
     GoOnAlone(NodeId),
-    /// The replica that was to go on and could not yet stays as it is: the owner has decided otherwise since.
+    /// The replica that was to go on and could not yet stays as it is: the owner has decided
+    /// otherwise since.
     Stay,
     /// There is a quorum: nothing is to be recovered.
     Withdraw,
 }
 
-/// Carries out what this cluster's owner decides while no quorum answers this member. Ends only without an API server to ask.
+/// Carries out what this cluster's owner decides while no quorum answers this member. Ends only
+/// without an API server to ask.
 ///
-/// `older` is the seat of a replica that is an older copy: it does not vote, and can go on if no voter is left.
+/// `older` is the seat of a replica that is an older copy: it does not vote, and can go on if no
+/// voter is left.
 pub async fn recover(
     client: Option<Client>,
     membership: KeptMembership,
@@ -122,7 +129,8 @@ pub async fn recover(
     }
 }
 
-/// The first index of the ledger that the active operator of this cluster follows; 0 if none ever went on alone.
+/// The first index of the ledger that the active operator of this cluster follows; 0 if none ever
+/// went on alone.
 fn followed(federation: &Federation) -> u64 {
     let status = federation.status.as_ref();
     let succession = status.and_then(|status| status.succession);
@@ -158,7 +166,8 @@ struct Seen<'a> {
     is_quorate: bool,
 }
 
-/// The action that `request` leads to; `None` if the request was carried out, or cannot be carried out yet.
+/// The action that `request` leads to; `None` if the request was carried out, or cannot be carried
+/// out yet.
 fn course(request: Option<Request>, seen: &Seen<'_>) -> Option<Course> {
     let follows = seen.membership.succession.map_or(0, |it| it.index);
     // Another operator of this member has carried it out, and the request may be gone.

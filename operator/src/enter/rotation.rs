@@ -4,8 +4,8 @@
 //!  annotation ──► new key ──► shared Secret ──► volume ──► TLS ──► RotateKey ──► the ledger knows only the new key
 //! ```
 //!
-//! The key is stored before the ledger hears of it, and every step can be repeated, so a crash loses nothing. Peers accept the new key
-//! at once, because the old key has signed it.
+//! The key is stored before the ledger hears of it, and every step can be repeated, so a crash
+//! loses nothing. Peers accept the new key at once, because the old key has signed it.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -38,7 +38,8 @@ use crate::{
     uplink::Uplink,
 };
 
-/// The pause after a failure, and between two looks at the Secret while no voter accepts this operator.
+/// The pause after a failure, and between two looks at the Secret while no voter accepts this
+/// operator.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The places that hold this member's keys.
@@ -78,7 +79,8 @@ impl KeyStore {
         })
     }
 
-    /// Gives the Secret and the volume the longer of their lists. With `adds`, and unless the Secret had a newer key, a new key too.
+    /// Gives the Secret and the volume the longer of their lists. With `adds`, and unless the
+    /// Secret had a newer key, a new key too.
     async fn sync(&self, adds: bool) -> anyhow::Result<()> {
         let mut stored = self.rotated.lock().await;
         let mut keys = stored.clone();
@@ -109,7 +111,8 @@ impl KeyStore {
         Ok(())
     }
 
-    /// Fetches a key that another operator of this member has made. A rotation ends this operator's stream, which is the cue.
+    /// Fetches a key that another operator of this member has made. A rotation ends this operator's
+    /// stream, which is the cue.
     pub(crate) async fn follow(&self, uplink: &Uplink) {
         let mut standing = uplink.standing();
         while self.secret.is_some() {
@@ -126,7 +129,8 @@ impl KeyStore {
         }
     }
 
-    /// Keeps the ledger's row of this member's keys up to date, and makes a new key when the `Federation` asks for it.
+    /// Keeps the ledger's row of this member's keys up to date, and makes a new key when the
+    /// `Federation` asks for it.
     pub(crate) async fn rotate(&self, uplink: &Uplink, federations: &Watched<Federation>) {
         let (mut slices, mut requests) = (uplink.slice(), federations.version());
         let mut published = None;
@@ -199,7 +203,8 @@ impl KeyStore {
         Ok(())
     }
 
-    /// Replaces the request by the reason for its rejection. The new key is stored already, so it is still proposed again.
+    /// Replaces the request by the reason for its rejection. The new key is stored already, so it
+    /// is still proposed again.
     async fn report_rejection(&self, why: &str) -> anyhow::Result<()> {
         if let Some(api) = &self.federations {
             let value = format!("{}{}", names::VOTE_REJECTED, health::bounded(why));

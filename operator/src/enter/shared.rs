@@ -1,7 +1,7 @@
 //! The identity that the operators of one member share, in a Secret of their own cluster.
 //!
-//! The operator that enters a federation writes the Secret; the other operators wait for it. An operator whose volume is new finds its member
-//! here, and does not found or join a second time.
+//! The operator that enters a federation writes the Secret; the other operators wait for it. An
+//! operator whose volume is new finds its member here, and does not found or join a second time.
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
@@ -31,7 +31,8 @@ const MEMBERSHIP: &str = "membership.json";
 /// The pause before the Secret is read again.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// After so long without an answer a member goes on with what its volume has: others count on its vote, and an API server can be down for long.
+/// After so long without an answer a member goes on with what its volume has: others count on its
+/// vote, and an API server can be down for long.
 const GO_ON_AFTER: Duration = Duration::from_secs(5);
 
 /// How long the Secret is trusted to be there, if there is nothing new to write.
@@ -58,8 +59,9 @@ impl SharedIdentity {
         }
     }
 
-    /// Takes the identity over into `directory`. An operator that `may_enter` a federation does not wait for one: it makes the
-    /// identity if there is none. Publishes in `readiness` what it waits for.
+    /// Takes the identity over into `directory`. An operator that `may_enter` a federation does not
+    /// wait for one: it makes the identity if there is none. Publishes in `readiness` what it waits
+    /// for.
     pub async fn take(
         &self,
         directory: &Path,
@@ -107,8 +109,8 @@ impl SharedIdentity {
         }
     }
 
-    /// Writes the key in `directory` into the Secret, if it has none. To be called before the member enters a federation: then two
-    /// operators that start at once cannot become two members.
+    /// Writes the key in `directory` into the Secret, if it has none. To be called before the
+    /// member enters a federation: then two operators that start at once cannot become two members.
     pub async fn give_key(&self, directory: &Path) -> anyhow::Result<()> {
         if self.known.lock().is_some() {
             return Ok(());
@@ -119,7 +121,8 @@ impl SharedIdentity {
         }
     }
 
-    /// Writes `membership` into the Secret, if that has another one, and else from time to time: somebody may have deleted it.
+    /// Writes `membership` into the Secret, if that has another one, and else from time to time:
+    /// somebody may have deleted it.
     pub async fn give(&self, membership: &Membership) -> anyhow::Result<()> {
         let Some(known) = self.known.lock().clone() else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Stops the processes of the pod while the mover reads their files (`data.consistency: Paused`), and while the pod has no pass.
+//! Stops the processes of the pod while the mover reads their files (`data.consistency: Paused`),
+//! and while the pod has no pass.
 
 #![allow(
     clippy::disallowed_methods,
@@ -24,7 +25,8 @@ use tracing::info;
 
 use super::others;
 
-/// The time between two looks at a process that was told to stop. A thread stops once its system call has ended.
+/// The time between two looks at a process that was told to stop. A thread stops once its system
+/// call has ended.
 const LOOK_EVERY: Duration = Duration::from_micros(500);
 
 /// The causes for which the processes are stopped. They go on only when both have ended.
@@ -39,8 +41,8 @@ static CAUSES: Mutex<Causes> = Mutex::new(Causes {
     is_frozen: true,
 });
 
-/// Stops all processes. The caller repeats that, for the processes that have started since. Returns the processes that stand still, from
-/// the second call on.
+/// Stops all processes. The caller repeats that, for the processes that have started since. Returns
+/// the processes that stand still, from the second call on.
 pub(super) fn freeze() -> Vec<Pid> {
     let mut causes = CAUSES.lock();
     let mut stopped = others().unwrap_or_default();
@@ -79,12 +81,13 @@ pub(super) fn start() -> io::Result<()> {
     thread::Builder::new().spawn(obey).map(drop)
 }
 
-/// The processes of the pod that this fence may signal. The processes of another user have a fence of their own.
+/// The processes of the pod that this fence may signal. The processes of another user have a fence
+/// of their own.
 struct Processes;
 
 impl Pausable for Processes {
-    /// Parents stop first, because a parent in `vfork` cannot stop while its child is stopped. A process may have forked meanwhile, so the
-    /// list is read until it has no new process.
+    /// Parents stop first, because a parent in `vfork` cannot stop while its child is stopped. A
+    /// process may have forked meanwhile, so the list is read until it has no new process.
     fn stop(&self, deadline: Instant) -> bool {
         CAUSES.lock().is_paused = true;
         let mut seen = BTreeSet::new();
@@ -129,7 +132,8 @@ fn is_stopped(process: Pid) -> bool {
     threads.into_iter().flatten().flatten().all(|thread| {
         let stat = fs::read(thread.path().join("stat")).unwrap_or_default();
         let stat = String::from_utf8_lossy(&stat);
-        // The state follows the name of the program, which is in parentheses and may have any character.
+        // The state follows the name of the program, which is in parentheses and may have any
+        // character.
         let state = stat.rsplit_once(") ").map(|(_, fields)| fields);
         state.is_none_or(|state| state.starts_with(['T', 't', 'Z', 'X']))
     })

@@ -45,7 +45,8 @@ struct Call {
     request: Request,
 }
 
-/// Answers a caller that is not admitted, so that it holds its socket only within the limits of handshakes.
+/// Answers a caller that is not admitted, so that it holds its socket only within the limits of
+/// handshakes.
 async fn greet(router: &Router, socket: TcpStream) -> Option<Call> {
     let identity = router.identity.borrow().clone()?;
     let (mut tunnel, keys, request) = identity.accept(socket).await.ok()?;

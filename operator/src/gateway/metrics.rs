@@ -60,7 +60,8 @@ impl Metrics {
         self.series(direction, outcome).inc();
     }
 
-    /// A series starts at zero, because `rate()` does not count the first event of a series that appears with that event.
+    /// A series starts at zero, because `rate()` does not count the first event of a series that
+    /// appears with that event.
     fn series(&self, direction: Direction, outcome: Outcome) -> IntCounter {
         let direction = match direction {
             Direction::Inbound => "inbound",

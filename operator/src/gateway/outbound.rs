@@ -1,4 +1,5 @@
-//! Connections from the pods and the load balancers of this cluster. Each port of each Service has a listener of its own.
+//! Connections from the pods and the load balancers of this cluster. Each port of each Service has
+//! a listener of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,18 +30,21 @@ use super::{
 };
 use crate::peer::tunnel::{Request, Tunnel, tune};
 
-/// A pod may call before the kubelet has reported its address. So many unknown callers may wait so long for a newer table.
+/// A pod may call before the kubelet has reported its address. So many unknown callers may wait so
+/// long for a newer table.
 const MAX_UNKNOWN_CALLERS: usize = 1_024;
 const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
-/// The most addresses outside the cluster's pods that are remembered. Behind kube-proxy, these are the addresses of nodes.
+/// The most addresses outside the cluster's pods that are remembered. Behind kube-proxy, these are
+/// the addresses of nodes.
 const MAX_OUTSIDERS: usize = 16_384;
 
 /// The time after which the next host is tried as well: three round trips between continents.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A new connection to a `Single` without a pod waits this long, which outlasts a planned move. It calls the host again at this interval.
+/// A new connection to a `Single` without a pod waits this long, which outlasts a planned move. It
+/// calls the host again at this interval.
 const HELD_FOR: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 20 });
 const CALL_AGAIN: Duration = Duration::from_millis(250);
 
@@ -281,7 +285,8 @@ impl Target {
         }
     }
 
-    /// Tries until a pod takes the connection. The request of a `caller` that has given up must not arrive late.
+    /// Tries until a pod takes the connection. The request of a `caller` that has given up must not
+    /// arrive late.
     async fn hold(&self, caller: &TcpStream, client: Option<usize>) -> Option<Reached> {
         let has_left = || {
             !matches!(

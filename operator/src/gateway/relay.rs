@@ -10,8 +10,9 @@ use tokio::{
 
 use crate::peer::read_ahead::ReadAhead;
 
-/// Relays until both directions have ended, and returns whether they did. After an error, when `withdrawn` ends, or when this process
-/// ends, the pod gets a reset: a clean end would pass off a truncated stream as complete.
+/// Relays until both directions have ended, and returns whether they did. After an error, when
+/// `withdrawn` ends, or when this process ends, the pod gets a reset: a clean end would pass off a
+/// truncated stream as complete.
 pub(super) async fn relay(
     mut pod: TcpStream,
     other: impl AsyncRead + AsyncWrite,

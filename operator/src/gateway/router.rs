@@ -14,18 +14,21 @@ use tokio::{
 use super::metrics::Metrics;
 use crate::peer::tunnel::{Identity, tune};
 
-/// The most connections of a gateway pod, and of one tenant in it. A stalled connection takes up to 50 KiB.
+/// The most connections of a gateway pod, and of one tenant in it. A stalled connection takes up to
+/// 50 KiB.
 const MAX_CONNECTIONS: u32 = 8_192;
 const MAX_TENANT_CONNECTIONS: usize = 2_048;
 
-/// The most handshakes that one tenant begins at once: half of the number that a gateway accepts. Further connections wait.
+/// The most handshakes that one tenant begins at once: half of the number that a gateway accepts.
+/// Further connections wait.
 const MAX_TENANT_CALLS: usize = 256;
 
 /// The time for a pod to accept a connection, and the most pods that are tried.
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKEND_ATTEMPTS: usize = 3;
 
-/// The wait for the pod of a `Single`, whose workload may be ready before this gateway has the new table. A calling gateway waits 5 s.
+/// The wait for the pod of a `Single`, whose workload may be ready before this gateway has the new
+/// table. A calling gateway waits 5 s.
 const POD_WITHIN: Duration = Duration::from_secs(3);
 
 /// The pause after a failed `accept`, which may fail again at once.
@@ -47,7 +50,8 @@ pub(super) struct Slot {
     pub(super) table: watch::Receiver<Arc<Table>>,
     /// Its calls to other gateways that are not answered yet.
     pub(super) calls: Arc<Semaphore>,
-    /// Its connections that wait for a `Single`. They leave half of its connections to its other Services.
+    /// Its connections that wait for a `Single`. They leave half of its connections to its other
+    /// Services.
     pub(super) held: Arc<Semaphore>,
     connections: Arc<Semaphore>,
 }
@@ -122,7 +126,8 @@ impl Router {
         let _all = self.connections.acquire_many(MAX_CONNECTIONS).await;
     }
 
-    /// A connection to one of `backends`. A `client` with session affinity gets the same pod each time, on all ports.
+    /// A connection to one of `backends`. A `client` with session affinity gets the same pod each
+    /// time, on all ports.
     pub(super) async fn connect(
         &self,
         mut backends: Vec<SocketAddr>,
@@ -147,7 +152,8 @@ impl Router {
     }
 }
 
-/// A random start for trying hosts or pods in turn. A counter that all Services share could lock onto one of them.
+/// A random start for trying hosts or pods in turn. A counter that all Services share could lock
+/// onto one of them.
 pub(super) fn turn() -> usize {
     rand::random::<u32>() as usize
 }

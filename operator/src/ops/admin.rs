@@ -9,7 +9,8 @@
 //! | `/sessions/VOTER/ID/TICKET` | an upgrade to the stream of a shell or a tunnel, for the holder of the ticket |
 //! | `POST /acme-dns/update` | stores an ACME challenge, for a caller with the workload's password |
 //!
-//! Everyone who reaches the port can read all answers to a GET; none is secret and none changes anything.
+//! Everyone who reaches the port can read all answers to a GET; none is secret and none changes
+//! anything.
 //!
 //! The listener is a parameter, so that a test or a simulator provides the network.
 
@@ -51,10 +52,14 @@ use super::{
 };
 use crate::peer::network::{BoxedStream, Listener};
 
-/// The number of connections that are served at once. A kubelet and two Prometheus servers need three, and each pod with a fence needs one. A further connection closes the oldest connection, which must be idle because an answer takes milliseconds. Otherwise any caller could keep the kubelet out, and the kubelet would restart the operator.
+/// The number of connections that are served at once. A kubelet and two Prometheus servers need
+/// three, and each pod with a fence needs one. A further connection closes the oldest connection,
+/// which must be idle because an answer takes milliseconds. Otherwise any caller could keep the
+/// kubelet out, and the kubelet would restart the operator.
 const MAX_CONNECTIONS: usize = 128;
 
-/// How long a connection may stay open: a scrape takes milliseconds, and the default timeout of Prometheus is 10 s.
+/// How long a connection may stay open: a scrape takes milliseconds, and the default timeout of
+/// Prometheus is 10 s.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause after a failed accept, for instance because the process has no file descriptor left.
@@ -124,7 +129,8 @@ fn router(admin: Admin, further: Router) -> Router {
         .with_state(admin)
         .merge(further)
         .fallback(async || (StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n"))
-        // One request per connection: probes and scrapes are seconds apart, and a connection ends after ten anyway.
+        // One request per connection: probes and scrapes are seconds apart, and a connection ends
+        // after ten anyway.
         .layer(map_response(async |mut response: Response| {
             let headers = response.headers_mut();
             headers
@@ -175,7 +181,8 @@ async fn metrics(State(admin): State<Admin>) -> Response {
 /// A listener with a limit of simultaneous connections.
 struct Bounded {
     listener: Box<dyn Listener>,
-    /// The tokens that close the connections, the oldest first. The token of a connection that has ended is cancelled.
+    /// The tokens that close the connections, the oldest first. The token of a connection that has
+    /// ended is cancelled.
     open: VecDeque<CancellationToken>,
 }
 
@@ -327,8 +334,8 @@ mod tests {
         }
     }
 
-    /// Writes `request` to a connection that is accepted after `failures` errors, and returns everything that is
-    /// received until it is closed.
+    /// Writes `request` to a connection that is accepted after `failures` errors, and returns
+    /// everything that is received until it is closed.
     async fn ask(request: &str, failures: usize, admin: Admin) -> String {
         let (script, connections) = mpsc::unbounded_channel();
         for _ in 0..failures {

@@ -1,7 +1,8 @@
-//! The admission webhook that gives the pods of a source their fences, and its database its role. Each operator of a member serves it.
+//! The admission webhook that gives the pods of a source their fences, and its database its role.
+//! Each operator of a member serves it.
 //!
-//! An operator makes a certificate at its start, and adds that certificate to the `caBundle` of the chart's
-//! `MutatingWebhookConfiguration`. So no private key is stored or shared.
+//! An operator makes a certificate at its start, and adds that certificate to the `caBundle` of the
+//! chart's `MutatingWebhookConfiguration`. So no private key is stored or shared.
 
 #![allow(
     clippy::disallowed_methods,
@@ -43,7 +44,8 @@ use crate::{
     realize::with_additions,
 };
 
-/// Firewalls of managed clusters let the API server reach the port of the kubelet, also in pods. Earlier charts call the other port.
+/// Firewalls of managed clusters let the API server reach the port of the kubelet, also in pods.
+/// Earlier charts call the other port.
 const PORTS: [u16; 2] = [10_250, 7449];
 
 /// The API server waits 5 s for an answer.
@@ -52,7 +54,8 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pods that are admitted at once. Further connections wait.
 const MAX_CONNECTIONS: usize = 64;
 
-/// Any pod can connect, so one address gets a quarter of the seats. A pod with two addresses leaves half of them.
+/// Any pod can connect, so one address gets a quarter of the seats. A pod with two addresses leaves
+/// half of them.
 const SEATS_OF_ONE_ADDRESS: usize = MAX_CONNECTIONS / 4;
 
 /// The connections that are served or wait for a seat: half of the usual limit of 1,024 open files.
@@ -110,7 +113,8 @@ impl AdmissionWebhook {
         }
     }
 
-    /// Serves until it is dropped. A failure is logged, and the status of each source says that its pods get no fence.
+    /// Serves until it is dropped. A failure is logged, and the status of each source says that its
+    /// pods get no fence.
     pub async fn serve(self) {
         let (webhook, mut failures) = (Arc::new(self), Failures::default());
         loop {
@@ -227,7 +231,8 @@ impl AdmissionWebhook {
             .await?)
     }
 
-    /// It admits every object. The hold's policy denies an object of a source that lacks its additions.
+    /// It admits every object. The hold's policy denies an object of a source that lacks its
+    /// additions.
     async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>> {
         let body = to_bytes(Body::new(request.into_body()), MAX_REVIEW_BYTES).await?;
         let review: Value = serde_json::from_slice(&body)?;
@@ -248,7 +253,8 @@ impl AdmissionWebhook {
     }
 }
 
-/// Listens on each free port. An operator in the network of its node finds the port of the kubelet taken.
+/// Listens on each free port. An operator in the network of its node finds the port of the kubelet
+/// taken.
 async fn listen() -> Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     for port in PORTS {
@@ -265,7 +271,8 @@ async fn listen() -> Result<Vec<TcpListener>> {
     Ok(listeners)
 }
 
-/// `bundle` with `certificate` first, and without its oldest certificates; `None` if it has that certificate.
+/// `bundle` with `certificate` first, and without its oldest certificates; `None` if it has that
+/// certificate.
 fn with_certificate(bundle: &str, certificate: &str) -> Option<String> {
     let others = bundle.split_inclusive(PEM_END).take(MAX_CERTIFICATES - 1);
     (!bundle.contains(certificate)).then(|| [certificate].into_iter().chain(others).collect())

@@ -1,5 +1,5 @@
-//! Lets the pods of a rehearsal use the names of the follower's namespace: a DNS forwarder that swaps the two namespaces, and the writer of
-//! a pod's `/etc/hosts`.
+//! Lets the pods of a rehearsal use the names of the follower's namespace: a DNS forwarder that
+//! swaps the two namespaces, and the writer of a pod's `/etc/hosts`.
 
 #![allow(
     clippy::disallowed_methods,
@@ -39,14 +39,16 @@ const MAX_QUERIES: usize = 128;
 
 const MAX_QUERY_BYTES: usize = 4096;
 
-/// Copies this pod's `/etc/hosts` to `target`, with the namespace `shown` instead of `real` in its host name.
+/// Copies this pod's `/etc/hosts` to `target`, with the namespace `shown` instead of `real` in its
+/// host name.
 pub fn write_hosts(real: &str, shown: &str, target: &Path) -> Result<()> {
     let hosts = fs::read_to_string("/etc/hosts").context("cannot read /etc/hosts")?;
     let hosts = hosts.replace(&format!(".{real}.svc."), &format!(".{shown}.svc."));
     fs::write(target, hosts).with_context(|| format!("cannot write {}", target.display()))
 }
 
-/// Answers the names of the namespace `shown` with the Services of the namespace `real`, and all other names as the cluster does.
+/// Answers the names of the namespace `shown` with the Services of the namespace `real`, and all
+/// other names as the cluster does.
 pub async fn serve(real: &str, shown: &str) -> Result<Infallible> {
     let zone = |namespace| Name::from_ascii(format!("{namespace}.svc.{}.", cluster_domain()));
     let servers = resolver_setting("nameserver");

@@ -1,4 +1,5 @@
-//! Proxies the plugin's stream of a shell or a tunnel. The stream arrives at the admin port through the API server's proxy, and goes on to the voter that joins it with the host's stream.
+//! Proxies the plugin's stream of a shell or a tunnel. The stream arrives at the admin port through
+//! the API server's proxy, and goes on to the voter that joins it with the host's stream.
 
 use std::sync::{
     Arc,
@@ -33,7 +34,8 @@ impl Lasting {
     }
 }
 
-/// Joins the caller's connection with a connection of the host. The host bounds the number and the duration of these connections.
+/// Joins the caller's connection with a connection of the host. The host bounds the number and the
+/// duration of these connections.
 pub(super) async fn enter(
     uplink: Option<Uplink>,
     Path((voter, id, ticket)): Path<(MemberName, Digest, Digest)>,

@@ -10,8 +10,8 @@ use hanse_core::{
 use hanse_operator_member::fixture::{owned, slice};
 use serde_json::{Value, json};
 
-/// Revision 2 of `acme/shop/web` on the hosts `a` and `b`, of which `lost` has no lease. `changes` replaces fields of a rollout that has
-/// just begun.
+/// Revision 2 of `acme/shop/web` on the hosts `a` and `b`, of which `lost` has no lease. `changes`
+/// replaces fields of a rollout that has just begun.
 pub(super) fn with_rollout(changes: &Value, lost: Option<&str>) -> Slice {
     let host = |name: &str| {
         let standing = HostStanding {

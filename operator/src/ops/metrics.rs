@@ -8,9 +8,9 @@
 //! | failovers | counter | as it happens, in `voter` |
 //! | realizing | histogram | as it happens, in `realize` |
 //!
-//! Every [`Registry`] is passed as a value; there is no global one, so several operators can run in one process. Labels
-//! are bounded: their values come from enums, never from error texts. Only the gauges about copies of data and about
-//! rollouts name workloads.
+//! Every [`Registry`] is passed as a value; there is no global one, so several operators can run in
+//! one process. Labels are bounded: their values come from enums, never from error texts. Only the
+//! gauges about copies of data and about rollouts name workloads.
 
 use prometheus::{IntGaugeVec, Opts, Registry};
 
@@ -22,7 +22,8 @@ pub use census::{Census, LeaseCounts, PlacementCounts};
 pub use copies::CopyMetrics;
 pub(crate) use rollouts::RolloutMetrics;
 
-/// Declares the families of this module on `registry`. `census` is called at each scrape and must not block.
+/// Declares the families of this module on `registry`. `census` is called at each scrape and must
+/// not block.
 pub fn register(
     registry: &Registry,
     census: impl Fn() -> Census + Send + Sync + 'static,

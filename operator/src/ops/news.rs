@@ -11,7 +11,8 @@
 //! | `Failed` | one of its objects cannot become healthy |
 //! | `HeldUp` | not all of it has a place, or an object cannot be removed |
 //!
-//! [`rollout`] has the Events of a rollout. [`notify`](super::notify) reports failovers. An Event reports a change, and the status has the present state.
+//! [`rollout`] has the Events of a rollout. [`notify`](super::notify) reports failovers. An Event
+//! reports a change, and the status has the present state.
 
 pub(super) mod rollout;
 
@@ -25,7 +26,8 @@ use hanse_core::{
     state::Lease,
 };
 
-/// The most Events of one change of the slice: a loss of many workloads at once must not fill an API server with Events.
+/// The most Events of one change of the slice: a loss of many workloads at once must not fill an
+/// API server with Events.
 pub(super) const MOST: usize = 64;
 
 /// One Event.
@@ -35,8 +37,8 @@ pub(super) struct News {
     pub(super) reason: &'static str,
     pub(super) is_warning: bool,
     pub(super) note: String,
-    /// Whether another one with the same words is another Event, not another occurrence of this one: each decision of the
-    /// ledger is.
+    /// Whether another one with the same words is another Event, not another occurrence of this
+    /// one: each decision of the ledger is.
     pub(super) is_decision: bool,
     /// The member that it is about, if it is about one.
     pub(super) member: Option<MemberName>,
@@ -65,8 +67,8 @@ pub(super) fn news(
     news
 }
 
-/// The member of the owner that publishes Events about a workload: its home or, if the lease of that is none that counts, the
-/// first one whose lease does.
+/// The member of the owner that publishes Events about a workload: its home or, if the lease of
+/// that is none that counts, the first one whose lease does.
 pub(super) fn publisher<'a>(
     slice: &'a Slice,
     home: &'a MemberName,

@@ -1,13 +1,16 @@
-//! Notifies this owner of changes to its workloads. It publishes Kubernetes Events, and for failovers and halted rollouts it also sends a JSON event to `--notify-url`.
+//! Notifies this owner of changes to its workloads. It publishes Kubernetes Events, and for
+//! failovers and halted rollouts it also sends a JSON event to `--notify-url`.
 //!
-//! The input is the slice. A workload has failed over if a new row of it has the reason that another member was lost.
-//! One member of the owner notifies: the home, or, while the home's lease is not held, the member with the lowest name
-//! among the owner's members that hold their leases. So an owner of many clusters is notified once.
+//! The input is the slice. A workload has failed over if a new row of it has the reason that
+//! another member was lost. One member of the owner notifies: the home, or, while the home's lease
+//! is not held, the member with the lowest name among the owner's members that hold their leases.
+//! So an owner of many clusters is notified once.
 //!
-//! [`news`] decides the other Events. At most [`MOST`] Events are published for one change of the slice; the log has the number of the remaining Events.
+//! [`news`] decides the other Events. At most [`MOST`] Events are published for one change of the
+//! slice; the log has the number of the remaining Events.
 //!
-//! At most 256 events wait for the [`webhook`](super::webhook), and as many for the API server; beyond that the oldest is dropped with a line in the
-//! log.
+//! At most 256 events wait for the [`webhook`](super::webhook), and as many for the API server;
+//! beyond that the oldest is dropped with a line in the log.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -224,8 +227,8 @@ impl<T> Queue<T> {
 /// The failovers between two slices of which member `own` notifies.
 fn failovers(before: &Slice, after: &Slice, own: &MemberName, owner: &OwnerName) -> Vec<Failover> {
     let is_notifier = |workload: &OwnedWorkload, failover: &Failover| {
-        // A lease that was renewed after the failover does not count: members see renewals at different times, and all of
-        // them must come to the same answer.
+        // A lease that was renewed after the failover does not count: members see renewals at
+        // different times, and all of them must come to the same answer.
         let counts = |lease: Lease| lease.is_held() && lease.epoch() < failover.epoch;
         // Where none counts, the owner had lost all its clusters: the first that is back says so.
         let publisher =
@@ -266,7 +269,8 @@ fn failovers(before: &Slice, after: &Slice, own: &MemberName, owner: &OwnerName)
 struct Told {
     workload: WorkloadKey,
     event: Event,
-    /// Whether another one with the same words is another Event, not another occurrence of this one.
+    /// Whether another one with the same words is another Event, not another occurrence of this
+    /// one.
     is_decision: bool,
 }
 
@@ -331,8 +335,9 @@ impl Told {
     }
 }
 
-/// One recorder for each of the last [`MOST`] things that were said. A recorder takes an Event for another occurrence of an earlier one if
-/// the reasons are the same, and shows the words of that; so it must not know an earlier one with other words.
+/// One recorder for each of the last [`MOST`] things that were said. A recorder takes an Event for
+/// another occurrence of an earlier one if the reasons are the same, and shows the words of that;
+/// so it must not know an earlier one with other words.
 struct ByWords<R>(VecDeque<(String, R)>);
 
 impl<R> Default for ByWords<R> {
@@ -400,7 +405,8 @@ mod tests {
         }
     }
 
-    /// Members of owner `acme` with these leases, and a workload of home `acme-1` that runs on `beta-1` since `epoch`.
+    /// Members of owner `acme` with these leases, and a workload of home `acme-1` that runs on
+    /// `beta-1` since `epoch`.
     fn seen(leases: &[(&str, Lease)], epoch: u64, reason: Reason) -> Slice {
         let mut slice = slice("acme", "acme-1", epoch);
         let row = slice.members.values().next().unwrap().clone();

@@ -25,7 +25,8 @@ const READ_WITHIN: Duration = Duration::from_millis(800);
 const NO_PLACE: &str = "this workload has no place in this member";
 const NO_LEASE: &str = "this operator does not hold the lease of its member";
 
-/// The state from which a fence is answered. Every operator of the member can answer, because each operator holds the member's lease.
+/// The state from which a fence is answered. Every operator of the member can answer, because each
+/// operator holds the member's lease.
 #[derive(Clone)]
 pub struct Passes {
     key: PrivateKey,
@@ -78,7 +79,8 @@ impl Passes {
         }
     }
 
-    /// A process without a slice gives no pass on any terms: a person may have declared its member off.
+    /// A process without a slice gives no pass on any terms: a person may have declared its member
+    /// off.
     pub(super) async fn of(&self, question: &Question, asker: &Asker) -> Answer {
         // The lease is read first, so that the slice is at least as new.
         let (key, lease) = (&question.workload, self.uplink.lease_left());
@@ -149,7 +151,8 @@ impl Passes {
         }
     }
 
-    /// The times by the inventory, because the other operator may have confirmed terms that this operator's slice lacks.
+    /// The times by the inventory, because the other operator may have confirmed terms that this
+    /// operator's slice lacks.
     async fn stored_times(&self, slice: &Slice, key: &WorkloadKey, lease: Duration) -> Times {
         let mut times = Times {
             pass: lease,
@@ -197,15 +200,18 @@ fn is_lost(slice: &Slice, own: &PublicKey) -> bool {
         .any(|row| row.key == *own && !row.lease.is_held())
 }
 
-/// Whether a copy of a workload may run in the member with the key `own` while that holds its lease.
+/// Whether a copy of a workload may run in the member with the key `own` while that holds its
+/// lease.
 ///
-/// It may until it is removed: the host ends it in its order and with its grace period. A `Single` is placed elsewhere only when this host
-/// has confirmed the removal, or is fenced. It is never fenced during a lease, so no other copy runs if the removal was decided in the
-/// lease that it holds now. After a loss and a return the lease is newer than the removal, and another copy may run.
+/// It may until it is removed: the host ends it in its order and with its grace period. A `Single`
+/// is placed elsewhere only when this host has confirmed the removal, or is fenced. It is never
+/// fenced during a lease, so no other copy runs if the removal was decided in the lease that it
+/// holds now. After a loss and a return the lease is newer than the removal, and another copy may
+/// run.
 fn may_run(slice: &Slice, own: &PublicKey, workload: &WorkloadKey) -> bool {
     if let Some(placement) = slice.placements.get(workload) {
-        // A standby runs nothing, except a database that follows or hands over. No successor starts before its source has confirmed that
-        // it takes no writes, or has lost its lease.
+        // A standby runs nothing, except a database that follows or hands over. No successor starts
+        // before its source has confirmed that it takes no writes, or has lost its lease.
         return !placement.prepared
             || matches!(placement.role, Some(Role::Source | Role::Follower { .. }));
     }
@@ -216,7 +222,8 @@ fn may_run(slice: &Slice, own: &PublicKey, workload: &WorkloadKey) -> bool {
     let is_of_lease = removal
         .zip(lease)
         .is_some_and(|(removal, lease)| lease.is_held() && removal.epoch > lease.epoch());
-    // In a ledger that went on without most of its voters, a host may have to remove what was placed elsewhere long before.
+    // In a ledger that went on without most of its voters, a host may have to remove what was
+    // placed elsewhere long before.
     is_of_lease && slice.federation.succession.is_none()
 }
 

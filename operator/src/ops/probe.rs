@@ -1,4 +1,5 @@
-//! The clients for `helm test` and for the pods of a rehearsal: the operator's image has no shell and no curl.
+//! The clients for `helm test` and for the pods of a rehearsal: the operator's image has no shell
+//! and no curl.
 
 use std::time::Duration;
 
@@ -39,7 +40,8 @@ pub async fn await_ready(addresses: &[String]) -> anyhow::Result<()> {
 /// The time for an enforcer of `NetworkPolicies` to learn of a new pod.
 const ISOLATED_WITHIN: Duration = Duration::from_secs(30);
 
-/// Waits until no address takes a connection, twice in a row. A name has to resolve first, which shows that the pod's network works.
+/// Waits until no address takes a connection, twice in a row. A name has to resolve first, which
+/// shows that the pod's network works.
 pub async fn await_isolation(addresses: &[String]) -> anyhow::Result<()> {
     let (deadline, mut blocked) = (Instant::now() + ISOLATED_WITHIN, 0);
     while blocked < 2 {

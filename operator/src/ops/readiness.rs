@@ -1,8 +1,9 @@
 //! The operator's readiness, with the cause if the operator is not ready.
 //!
-//! The operator is ready while all of these conditions hold: it is a member, it has received a slice, and a leader with a quorum and its own
-//! API server have answered it within a lease. An operator that is not ready is not restarted, and no workload is moved
-//! because of it. Readiness is for rolling upgrades and for people who inspect the pod.
+//! The operator is ready while all of these conditions hold: it is a member, it has received a
+//! slice, and a leader with a quorum and its own API server have answered it within a lease. An
+//! operator that is not ready is not restarted, and no workload is moved because of it. Readiness
+//! is for rolling upgrades and for people who inspect the pod.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use tracing::{info, warn};
 
 use crate::{cluster::Answers, uplink::Uplink};
 
-/// How often readiness is computed: a fifth of the shortest useful lease, and fast enough for a probe.
+/// How often readiness is computed: a fifth of the shortest useful lease, and fast enough for a
+/// probe.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The API server is called once per second. With a shorter lease, three answers must be missing.

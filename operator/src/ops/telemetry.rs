@@ -1,7 +1,7 @@
 //! Logs: which events are written to standard error, and in which format.
 //!
-//! Logs never go to standard output, so that `hanse-operator crds` can be piped. [`init`] is called once, by `main`; no
-//! other module depends on where its events are written.
+//! Logs never go to standard output, so that `hanse-operator crds` can be piped. [`init`] is called
+//! once, by `main`; no other module depends on where its events are written.
 
 use std::{
     env,
@@ -16,12 +16,14 @@ use tracing_subscriber::{
 
 use crate::settings::LogFormat;
 
-/// `info`, except for noisy libraries. The consensus engine warns several times a second while a voter is down, which the leader logs
-/// once. The backup library logs each step of each copy, and its time library warns at each step in an image without time zones.
-/// The Kubernetes client logs every failed request, whose caller knows its meaning.
+/// `info`, except for noisy libraries. The consensus engine warns several times a second while a
+/// voter is down, which the leader logs once. The backup library logs each step of each copy, and
+/// its time library warns at each step in an image without time zones. The Kubernetes client logs
+/// every failed request, whose caller knows its meaning.
 const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,jiff=error,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
 
-/// The operator's other crates. A filter may name their modules as modules of `hanse_operator`, as their Rust paths do.
+/// The operator's other crates. A filter may name their modules as modules of `hanse_operator`, as
+/// their Rust paths do.
 const CRATES: &[&str] = &["member", "voter", "home", "host", "traffic"];
 
 /// Why logging could not be started.
@@ -78,7 +80,8 @@ where
     Ok(Registry::default().with(lines.with_filter(parsed)))
 }
 
-/// Repeats each directive about a module of `hanse_operator` for the other crates. No two crates share the name of a module that logs.
+/// Repeats each directive about a module of `hanse_operator` for the other crates. No two crates
+/// share the name of a module that logs.
 fn with_real_targets(filter: &str) -> String {
     let mut directives = vec![filter.to_owned()];
     for directive in filter.split(',') {

@@ -1,8 +1,9 @@
 //! The receiver of events outside of the cluster, at `--notify-url`.
 //!
-//! Each event is signed with this member's key as Standard Webhooks describe it (<https://www.standardwebhooks.com>, the asymmetric
-//! signature `v1a`), and its id is the same in every try: a receiver can identify the sender, and can recognise a duplicate. Everything else that
-//! the key signs begins with `hanse/`, so no event passes for a command.
+//! Each event is signed with this member's key as Standard Webhooks describe it
+//! (<https://www.standardwebhooks.com>, the asymmetric signature `v1a`), and its id is the same in
+//! every try: a receiver can identify the sender, and can recognise a duplicate. Everything else
+//! that the key signs begins with `hanse/`, so no event passes for a command.
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,7 +39,8 @@ impl Webhook {
     /// `None` if this process cannot send anything over HTTP, which is logged.
     #[must_use]
     pub fn new(url: String, key: PrivateKey, clock: Clock) -> Option<Self> {
-        // After a redirect an event would arrive without its body, and the next server would be told the URL.
+        // After a redirect an event would arrive without its body, and the next server would be
+        // told the URL.
         let http = http_builder().redirect(Policy::none());
         let http = http.referer(false).timeout(TRY_WITHIN).build();
         let http = http.inspect_err(|error| warn!(%error, "cannot notify over HTTP"));

@@ -1,4 +1,5 @@
-//! The tasks that act on this operator's cluster. They run only while this operator is the active operator of its member.
+//! The tasks that act on this operator's cluster. They run only while this operator is the active
+//! operator of its member.
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ use crate::{
     uplink::{OwnCapacity, Uplink},
 };
 
-/// Runs the tasks until this operator stops: always if it is the only one of its member, else whenever it is the active one. Finds
-/// out all the time whether the API server answers.
+/// Runs the tasks until this operator stops: always if it is the only one of its member, else
+/// whenever it is the active one. Finds out all the time whether the API server answers.
 pub(super) async fn run(
     member: Attachment,
     client: kube::Client,
@@ -78,7 +79,8 @@ async fn in_turns(
     }
 }
 
-/// For how long an active operator may act after it renewed, and whether the federation hears this one and not that one.
+/// For how long an active operator may act after it renewed, and whether the federation hears this
+/// one and not that one.
 fn facts(uplink: &Uplink) -> (Duration, bool) {
     let slice = uplink.slice().borrow().clone();
     let timings = slice.map_or_else(Timings::default, |it| it.federation.timings);
@@ -107,8 +109,9 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
     }
 }
 
-/// Runs the tasks until `member.stop`, and then drops them. A task that ignored the token would otherwise block this operator's next
-/// turn, in which the operator holds the `Lease` and keeps the standby from acting.
+/// Runs the tasks until `member.stop`, and then drops them. A task that ignored the token would
+/// otherwise block this operator's next turn, in which the operator holds the `Lease` and keeps the
+/// standby from acting.
 async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics) {
     let tasks = Box::pin(tasks(member, client, metrics));
     member.stop.run_until_cancelled(tasks).await;
@@ -153,7 +156,8 @@ async fn tasks(member: &Attachment, client: kube::Client, metrics: RealizeMetric
         observe::member::apply_chart_policy(&cluster.client, settings.hosting_policy.as_ref());
     let zones = names::publish_zones(uplink, &cluster, &settings.dns.zones);
     let records = names::keep_dns_endpoints(&cluster, uplink, catalog.subscribe());
-    // Each level of nested futures copies its children through its own stack frame, so the large futures are boxed.
+    // Each level of nested futures copies its children through its own stack frame, so the large
+    // futures are boxed.
     tokio::join!(
         Box::pin(local.keep(&cluster, stop)),
         Box::pin(keys.rotate(uplink, &local.federations)),

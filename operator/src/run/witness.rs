@@ -12,7 +12,8 @@ use crate::replicate::ledger::Ledger;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The time after a proposal or a handover. Each handover gives a lost member another whole lease, so a failover needs a longer pause.
+/// The time after a proposal or a handover. Each handover gives a lost member another whole lease,
+/// so a failover needs a longer pause.
 const PAUSE: Duration = Duration::from_secs(30);
 
 /// Runs until the witness stops. Fails if the ledger knows this member as a cluster.
@@ -63,7 +64,8 @@ async fn describe(member: &Attachment) -> anyhow::Result<()> {
     }
 }
 
-/// A witness is elected only while no cluster can win, as when it alone has the last entries of the log.
+/// A witness is elected only while no cluster can win, as when it alone has the last entries of the
+/// log.
 async fn pass_on_the_leadership(ledger: watch::Receiver<Option<Ledger>>) {
     let mut former = None;
     loop {

@@ -43,7 +43,8 @@ async fn attach_standby(member: &Member, stop: CancellationToken) -> Uplink {
     standby
 }
 
-/// Returns when the leader has handled the reports. Only the first lookup can overtake them on the stream.
+/// Returns when the leader has handled the reports. Only the first lookup can overtake them on the
+/// stream.
 async fn deliver(uplink: &Uplink, reports: Reports) {
     uplink.report(reports);
     for _ in 0..2 {
@@ -52,7 +53,8 @@ async fn deliver(uplink: &Uplink, reports: Reports) {
     }
 }
 
-/// An operator that has just lost its role attaches as a standby, and may drop its reports only afterwards. Its successor reports nothing twice.
+/// An operator that has just lost its role attaches as a standby, and may drop its reports only
+/// afterwards. Its successor reports nothing twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_active_operator_erases_no_report_of_its_successor() {
     let [one, two, _three] = three().await;
@@ -85,7 +87,8 @@ async fn a_former_active_operator_erases_no_report_of_its_successor() {
         slice.workloads.contains_key(&later)
     })
     .await;
-    // An uplink that has seen the report keeps it, so only a new uplink shows the leader's own table.
+    // An uplink that has seen the report keeps it, so only a new uplink shows the leader's own
+    // table.
     let observer = attach_standby(&one, stop.clone()).await;
     let slice = observer.slice().borrow().clone().unwrap();
     let report = &slice.workloads[&key].hosts[&two.settings.name].report;

@@ -36,7 +36,8 @@ const TABLE_KEY: &str = "table";
 /// The key of the cluster's pods in their `ConfigMap`.
 const CALLERS_KEY: &str = "callers";
 
-/// `None` for the `ConfigMap` of a table, and while no table admits callers from outside its namespace.
+/// `None` for the `ConfigMap` of a table, and while no table admits callers from outside its
+/// namespace.
 #[must_use]
 pub fn read_callers(config_map: &ConfigMap) -> Option<Callers> {
     serde_json::from_str(config_map.data.as_ref()?.get(CALLERS_KEY)?).ok()

@@ -1,11 +1,15 @@
-//! `hanse-operator backup` and `hanse-operator restore`: save the ledger of a running operator to a file, and restore that file onto an operator's volume.
+//! `hanse-operator backup` and `hanse-operator restore`: save the ledger of a running operator to a
+//! file, and restore that file onto an operator's volume.
 //!
 //! ```text
 //!  running operator ── socket of this machine ──► backup ──► standard output
 //!  standard input ──► restore ──► volume; then `kubectl hanse recover` goes on with it
 //! ```
 //!
-//! The databases of a running operator are locked, so the operator writes the backup itself. It listens on an abstract Unix socket, because a volume need not support socket files, and no file is left behind. Only processes of the same user get an answer, because a backup contains all data that users wrote, including Secrets.
+//! The databases of a running operator are locked, so the operator writes the backup itself. It
+//! listens on an abstract Unix socket, because a volume need not support socket files, and no file
+//! is left behind. Only processes of the same user get an answer, because a backup contains all
+//! data that users wrote, including Secrets.
 
 use std::{
     io,
@@ -54,7 +58,8 @@ fn is_of_this_user(stream: &UnixStream) -> bool {
     stream.peer_cred().is_ok_and(|other| other.uid() == user)
 }
 
-/// Serves a backup of `ledger` to each caller, one caller at a time. Returns only if the socket cannot be opened.
+/// Serves a backup of `ledger` to each caller, one caller at a time. Returns only if the socket
+/// cannot be opened.
 pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
     let listening = address(data_dir).and_then(|address| {
         let listener = std_unix::UnixListener::bind_addr(&address)?;
@@ -84,7 +89,8 @@ pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
     }
 }
 
-/// Writes a backup to `stream`, and returns its size in bytes. Writes nothing and returns `None` if the ledger is not open.
+/// Writes a backup to `stream`, and returns its size in bytes. Writes nothing and returns `None` if
+/// the ledger is not open.
 async fn answer(mut stream: UnixStream, ledger: Option<Ledger>) -> io::Result<Option<usize>> {
     let Some(ledger) = ledger else {
         return Ok(None);
@@ -95,7 +101,8 @@ async fn answer(mut stream: UnixStream, ledger: Option<Ledger>) -> io::Result<Op
     Ok(Some(file.len()))
 }
 
-/// Fetches a backup from the operator that runs with `data_dir`, and checks that the backup is complete and readable.
+/// Fetches a backup from the operator that runs with `data_dir`, and checks that the backup is
+/// complete and readable.
 pub async fn save(data_dir: &Path) -> anyhow::Result<Vec<u8>> {
     let connect = || {
         let stream = std_unix::UnixStream::connect_addr(&address(data_dir)?)?;
@@ -119,7 +126,8 @@ pub async fn save(data_dir: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(file)
 }
 
-/// Writes the backup from `input` to the volume at `data_dir`, so that the volume's member can recover the ledger from it. Returns the message for the user.
+/// Writes the backup from `input` to the volume at `data_dir`, so that the volume's member can
+/// recover the ledger from it. Returns the message for the user.
 pub fn restore(data_dir: &Path, input: impl io::BufRead) -> anyhow::Result<String> {
     let bytes = Backup::receive(input).context("failed to read the backup from standard input")?;
     let backup = Backup::read(&bytes, Build::default().level)?;

@@ -1,23 +1,42 @@
-//! The ledger: a log of signed commands that a quorum of voters agrees on, and the state that results from it.
+//! The ledger: a log of signed commands that a quorum of voters agrees on, and the state that
+//! results from it.
 //!
 //! ```text
 //!  propose ──► leader's log ──► followers' logs ──► committed ──► machine: State::apply ──► watch of the applied index
 //!         log.tail, log.redb     over `network`                   state.redb: snapshots       and the outcome, to the proposer
 //! ```
 //!
-//! - [`ledger`]: the handle with which other modules open, found, read, propose to and shut down the ledger. [`ledger_error`]: its errors. [`leadership`]: the current leader, and the voters that answer it.
+//! - [`ledger`]: the handle with which other modules open, found, read, propose to and shut down
+//!   the ledger. [`ledger_error`]: its errors. [`leadership`]: the current leader, and the voters
+//!   that answer it.
 //! - [`propose`]: proposes a command and waits for its outcome.
 //! - [`membership`]: applies the changes of the voters that [`hanse_core::quorum`] decides.
-//! - [`elections`]: the election timer. [`deposition`]: replaces a leader that is reachable but slow. [`challenges`]: decides when a leader accepts a higher term from a follower.
-//! - [`notary`]: this voter's keys, and the signed votes that prove its election (its mandate). [`facts`], [`certify`]: the facts that voters sign, and how a leader collects their signatures. [`shunned`]: the voters that this voter ignores. [`erasure`]: wipes Secret values that older entries held in plaintext.
-//! - [`engine`], [`runtime`]: the type aliases for the consensus engine (openraft), and the async runtime of its tasks.
-//! - [`network`], [`service`], [`wire`]: the calls between voters, their authorization, and their encoding.
-//! - [`log_store`], [`state_store`], [`encoding`], [`storage`]: the data on disk; only `storage` and `tail` access files. [`tail`], [`recent`]: the newest entries, on disk and in memory. [`volume`]: the replicas on a member's volume.
-//! - [`machine`]: applies committed entries and takes snapshots. [`compaction`]: bounds the size of the log.
-//! - [`fingerprints`], [`comparison`]: compare this replica's state with the other replicas. [`checkpoints`]: the checkpoints of the state that a majority has signed. [`acknowledged`], [`mark`]: detect a replica that was rolled back, from the leader's record and from a record in the cluster. [`unfit`]: the reasons why a replica must stop voting.
-//! - [`succession`]: recovers the ledger from one replica, after a majority of the voters is permanently lost. [`backup`]: saves the ledger to a file, for recovery after all replicas are lost.
+//! - [`elections`]: the election timer. [`deposition`]: replaces a leader that is reachable but
+//!   slow. [`challenges`]: decides when a leader accepts a higher term from a follower.
+//! - [`notary`]: this voter's keys, and the signed votes that prove its election (its mandate).
+//!   [`facts`], [`certify`]: the facts that voters sign, and how a leader collects their
+//!   signatures. [`shunned`]: the voters that this voter ignores. [`erasure`]: wipes Secret values
+//!   that older entries held in plaintext.
+//! - [`engine`], [`runtime`]: the type aliases for the consensus engine (openraft), and the async
+//!   runtime of its tasks.
+//! - [`network`], [`service`], [`wire`]: the calls between voters, their authorization, and their
+//!   encoding.
+//! - [`log_store`], [`state_store`], [`encoding`], [`storage`]: the data on disk; only `storage`
+//!   and `tail` access files. [`tail`], [`recent`]: the newest entries, on disk and in memory.
+//!   [`volume`]: the replicas on a member's volume.
+//! - [`machine`]: applies committed entries and takes snapshots. [`compaction`]: bounds the size of
+//!   the log.
+//! - [`fingerprints`], [`comparison`]: compare this replica's state with the other replicas.
+//!   [`checkpoints`]: the checkpoints of the state that a majority has signed. [`acknowledged`],
+//!   [`mark`]: detect a replica that was rolled back, from the leader's record and from a record in
+//!   the cluster. [`unfit`]: the reasons why a replica must stop voting.
+//! - [`succession`]: recovers the ledger from one replica, after a majority of the voters is
+//!   permanently lost. [`backup`]: saves the ledger to a file, for recovery after all replicas are
+//!   lost.
 //!
-//! The ledger's rules are in `hanse_core::state`, the leader's leases and plans are in `voter`, and TLS certificates are in `peer`. The state is in memory, and is rebuilt from the newest snapshot and the log entries after it.
+//! The ledger's rules are in `hanse_core::state`, the leader's leases and plans are in `voter`, and
+//! TLS certificates are in `peer`. The state is in memory, and is rebuilt from the newest snapshot
+//! and the log entries after it.
 
 mod acknowledged;
 pub mod backup;

@@ -1,8 +1,8 @@
 //! How long it takes until everything that a lost cluster ran runs elsewhere.
 //!
-//! Each workload is one `ConfigMap` in one of three clusters, which therefore run a third each. One whose operator does not lead is
-//! killed with all its processes. The times count from just before, and end when a watch on the others returns the first and the last of
-//! its objects.
+//! Each workload is one `ConfigMap` in one of three clusters, which therefore run a third each. One
+//! whose operator does not lead is killed with all its processes. The times count from just before,
+//! and end when a watch on the others returns the first and the last of its objects.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +37,8 @@ pub(super) struct Arguments {
     /// How many workloads.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(3..=100_000))]
     workloads: u32,
-    /// Use Deployments of two replicas, half of whose pods find no node, and count the requests to one API server.
+    /// Use Deployments of two replicas, half of whose pods find no node, and count the requests to
+    /// one API server.
     #[arg(long)]
     crowded: bool,
     /// Print the result as one line of JSON.

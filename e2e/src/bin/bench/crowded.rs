@@ -1,6 +1,8 @@
-//! `bulk --crowded`: the load on an API server while many pods find no node, and a failover in that state.
+//! `bulk --crowded`: the load on an API server while many pods find no node, and a failover in that
+//! state.
 //!
-//! Each workload is a Deployment of two replicas in one namespace. Every second asks for a node that does not exist.
+//! Each workload is a Deployment of two replicas in one namespace. Every second asks for a node
+//! that does not exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -97,7 +99,8 @@ pub(super) async fn run(workloads: u32) -> Result<Value> {
     }))
 }
 
-/// The time in which a plain client writes an inventory and a Deployment of one replica into the other members, for each of the `shares`.
+/// The time in which a plain client writes an inventory and a Deployment of one replica into the
+/// other members, for each of the `shares`.
 async fn create_plainly(fleet: &Fleet, lost: &str, shares: usize) -> Result<Duration> {
     let others = MEMBERS.into_iter().filter(|member| *member != lost);
     let clients = others
@@ -198,7 +201,8 @@ async fn complete(
     Ok(times)
 }
 
-/// The requests about workloads, their objects and their pods, by verb and resource, from the metrics of an API server.
+/// The requests about workloads, their objects and their pods, by verb and resource, from the
+/// metrics of an API server.
 fn requests(metrics: &str) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for (labels, count) in metrics.lines().filter_map(|line| {

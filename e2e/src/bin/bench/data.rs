@@ -1,4 +1,5 @@
-//! The outage and the loss that clients of `spec.data` see on real pods, the consistency of paused copies, and the mover beside rsync and restic.
+//! The outage and the loss that clients of `spec.data` see on real pods, the consistency of paused
+//! copies, and the mover beside rsync and restic.
 
 mod copies;
 
@@ -32,8 +33,9 @@ pub(crate) struct Arguments {
     /// Measure only the copies, which needs rsync and restic, and no root.
     #[arg(long)]
     copies_only: bool,
-    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, the copies with `consistency: Paused`, these
-    /// copies of a large `MariaDB`, the latency of commits, or the planned moves of the blog.
+    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, the copies
+    /// with `consistency: Paused`, these copies of a large `MariaDB`, the latency of commits, or
+    /// the planned moves of the blog.
     #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED, LARGE, COMMITS, BLOG_MOVES], conflicts_with = "copies_only")]
     only: Option<String>,
 }

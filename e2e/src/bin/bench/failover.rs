@@ -1,8 +1,9 @@
 //! How long a failover takes, with default timings.
 //!
-//! Three clusters, each of its own provider, run one replica each. One is killed with all its processes, or cut off; when the others
-//! run its replica, it comes back, and the next run begins when every cluster runs one replica again. The times count from just
-//! before the fault, and end when a watch on an API server of the others returns what they name:
+//! Three clusters, each of its own provider, run one replica each. One is killed with all its
+//! processes, or cut off; when the others run its replica, it comes back, and the next run begins
+//! when every cluster runs one replica again. The times count from just before the fault, and end
+//! when a watch on an API server of the others returns what they name:
 //!
 //! | time | what is seen |
 //! |---|---|
@@ -145,7 +146,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
 
 /// Waits until every member holds its lease, is not suspected, and runs one replica.
 ///
-/// A member that was lost gets nothing back by itself, so the workload is first spread again: with more replicas, then fewer.
+/// A member that was lost gets nothing back by itself, so the workload is first spread again: with
+/// more replicas, then fewer.
 async fn await_even(fleet: &Fleet) -> Result<()> {
     await_condition("every lease is held", SOON, async || {
         for member in MEMBERS {
@@ -228,7 +230,8 @@ async fn fail_over(fleet: &mut Fleet, victim: Victim, fault: Fault) -> Result<Sa
     timeout(PATIENCE, all_steps)
         .await
         .with_context(|| format!("no failover: {scene:?}"))??;
-    // The next run begins with a member that was really lost: what is measured is not its return from suspicion.
+    // The next run begins with a member that was really lost: what is measured is not its return
+    // from suspicion.
     await_condition("the lease is lost", SOON, async || {
         let lease = fleet.lease(others[0], lost).await?;
         ensure!(lease == Some(Lease::Lost), "its lease is {lease:?}");

@@ -1,4 +1,5 @@
-//! A pair of gateways beside a pair of `HAProxy`, both with mutual TLS 1.3 and Ed25519 keys, on loopback.
+//! A pair of gateways beside a pair of `HAProxy`, both with mutual TLS 1.3 and Ed25519 keys, on
+//! loopback.
 
 mod pairs;
 
@@ -28,7 +29,8 @@ const ROUND: Duration = Duration::from_secs(1);
 const CONNECTIONS: usize = 1_000;
 const CHUNK: usize = 256 * 1024;
 
-/// The first byte of a connection whose bytes the backend discards. It echoes all other connections.
+/// The first byte of a connection whose bytes the backend discards. It echoes all other
+/// connections.
 const DISCARD: u8 = b'D';
 
 pub(crate) async fn compare() -> Result<Value> {

@@ -1,4 +1,5 @@
-//! The downtime and the writes that everyday events cost protected applications on real pods, beside a plain application.
+//! The downtime and the writes that everyday events cost protected applications on real pods,
+//! beside a plain application.
 
 use std::io::{self, Write as _};
 

@@ -1,4 +1,5 @@
-//! What the ledger costs, beside etcd on the same disk: builds etcd and has the operator's own bench do it.
+//! What the ledger costs, beside etcd on the same disk: builds etcd and has the operator's own
+//! bench do it.
 
 use std::process::Stdio;
 
@@ -12,7 +13,8 @@ use tokio::process::Command;
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// How many commands for each number of voters and clients; 0 leaves this case out, as it does the others.
+    /// How many commands for each number of voters and clients; 0 leaves this case out, as it does
+    /// the others.
     #[arg(long, default_value_t = 2_000)]
     commits: u32,
     /// How many members hold their leases.

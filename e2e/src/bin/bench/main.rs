@@ -64,11 +64,13 @@ enum Bench {
     Soak(soak::Arguments),
     /// The outage that a client sees. Needs root, containerd, unbound, dnsperf, knot and haproxy.
     Traffic(traffic::Arguments),
-    /// The outage and the loss of data. Needs root, containerd, postgresql-15, sqlite3, redis-server, git, rsync and restic 0.17 or newer.
+    /// The outage and the loss of data. Needs root, containerd, postgresql-15, sqlite3,
+    /// redis-server, git, rsync and restic 0.17 or newer.
     Data(data::Arguments),
     /// The cost of bad edits. Needs root, containerd, postgresql-15 and unbound.
     Rollout(rollout::Arguments),
-    /// The downtime of protected applications beside a plain application. Needs root, containerd and postgresql-15.
+    /// The downtime of protected applications beside a plain application. Needs root, containerd
+    /// and postgresql-15.
     Harm(harm::Arguments),
     /// Many Helm releases that are federated at once. Needs root, containerd and busybox.
     Protect(protect::Arguments),
@@ -99,7 +101,8 @@ async fn main() -> Result<()> {
     }
 }
 
-/// Fails unless each program is installed. A benchmark calls this first, because it starts some programs only after many minutes.
+/// Fails unless each program is installed. A benchmark calls this first, because it starts some
+/// programs only after many minutes.
 fn require(programs: &[&str]) -> Result<()> {
     if let Some(program) = missing_program(programs) {
         bail!("this benchmark needs {program}: install it, and put it on the PATH");
@@ -107,7 +110,8 @@ fn require(programs: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// The smallest sample that at least `percent` of all samples do not exceed. They are sorted, and at least one.
+/// The smallest sample that at least `percent` of all samples do not exceed. They are sorted, and
+/// at least one.
 fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     let rank = (sorted.len() * percent).div_ceil(100).max(1);
     sorted[rank - 1]

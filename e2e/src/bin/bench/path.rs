@@ -73,7 +73,8 @@ pub(super) struct Home {
 pub(super) struct Arrivals(UnboundedReceiver<(String, Instant)>);
 
 impl Path {
-    /// Applies a first workload and waits for its object: only that one creates the namespace in the host, so it is not a sample.
+    /// Applies a first workload and waits for its object: only that one creates the namespace in
+    /// the host, so it is not a sample.
     pub(super) async fn open(fleet: &Fleet) -> Result<Self> {
         let mut path = Self {
             home: Home::new(fleet.client(HOME)?, placed_in_host()),
@@ -178,7 +179,8 @@ fn workload(name: &str, placement: Placement) -> FederatedWorkload {
     workload
 }
 
-/// The `ConfigMap`s that Hanse has applied in a cluster, each with the time at which the watch returned it.
+/// The `ConfigMap`s that Hanse has applied in a cluster, each with the time at which the watch
+/// returned it.
 pub(super) fn watch_objects(client: Client) -> UnboundedReceiver<(String, Instant)> {
     use hanse_crds::names::WORKLOAD_LABEL;
     let (sender, receiver) = unbounded_channel();

@@ -1,7 +1,7 @@
 //! What a plan costs, on one core and without anything around it.
 //!
-//! Members of twenty owners and ten providers host workloads of these owners: Deployments of two replicas, one in ten at the same time
-//! in the EU only. Each line is one case at one size:
+//! Members of twenty owners and ten providers host workloads of these owners: Deployments of two
+//! replicas, one in ten at the same time in the EU only. Each line is one case at one size:
 //!
 //! | case | what is planned |
 //! |---|---|
@@ -14,8 +14,8 @@
 //! | `one_report` | nothing: one member reports again, and has more room: the median of several |
 //! | `simulate` | nothing: the question what the loss of another provider would mean, which takes two plans of everything and what follows |
 //!
-//! Each case comes after the one before has been taken over. The time is that of the plan alone; `peak_rss_mb` is that of the process
-//! during the case, with the state.
+//! Each case comes after the one before has been taken over. The time is that of the plan alone;
+//! `peak_rss_mb` is that of the process during the case, with the state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -249,7 +249,8 @@ impl Fleet {
         self.print("one_report", reports[CHANGES / 2], json)
     }
 
-    /// A member reports: ten kinds of nodes, and so many of each. All that is placed there is part of it.
+    /// A member reports: ten kinds of nodes, and so many of each. All that is placed there is part
+    /// of it.
     fn report(&mut self, number: usize, nodes: u32) -> Result<()> {
         let shapes = (1..=10).map(|kind| Shape {
             nodes,
@@ -268,7 +269,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// What the leader does when a member asks what the loss of a provider would mean. Counts workloads, not rows.
+    /// What the leader does when a member asks what the loss of a provider would mean. Counts
+    /// workloads, not rows.
     fn simulate(&self) -> Result<(Duration, usize)> {
         let lose = Change::Lose {
             domain: FailureDomain::Provider,

@@ -1,8 +1,9 @@
 //! What one workload takes from its home to its host.
 //!
-//! Workloads are applied one after the other in the home. For each it measures the time from the answer of the API server until a
-//! watch in the host returns the object. It also measures the mean time from the home's operator into the ledger and back, which
-//! is part of that, and what idle operators use.
+//! Workloads are applied one after the other in the home. For each it measures the time from the
+//! answer of the API server until a watch in the host returns the object. It also measures the mean
+//! time from the home's operator into the ledger and back, which is part of that, and what idle
+//! operators use.
 
 use std::{
     io::{self, Write},
@@ -41,8 +42,8 @@ struct Propagation {
     p50_s: f64,
     p99_s: f64,
     max_s: f64,
-    /// The mean over the commands of the home while the samples were taken. It includes the commit and both ways of
-    /// the network.
+    /// The mean over the commands of the home while the samples were taken. It includes the commit
+    /// and both ways of the network.
     commit_mean_s: f64,
     operator_rss_mb: Vec<f64>,
     operator_idle_millicores: Vec<f64>,

@@ -1,4 +1,5 @@
-//! The time until one Helm release is `Protected`, alone and among many releases that are federated at once, on real pods.
+//! The time until one Helm release is `Protected`, alone and among many releases that are federated
+//! at once, on real pods.
 
 use std::io::{self, Write as _};
 
@@ -8,7 +9,8 @@ use hanse_e2e::real::data::admin::crowd;
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// The number of releases that are federated at once. Each has two pods in a node with room for 110.
+    /// The number of releases that are federated at once. Each has two pods in a node with room
+    /// for 110.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=30))]
     releases: u8,
 }

@@ -1,4 +1,5 @@
-//! DNS answers for each second of processor time, beside Knot and `CoreDNS` with the same record. `dnsperf` makes the load.
+//! DNS answers for each second of processor time, beside Knot and `CoreDNS` with the same record.
+//! `dnsperf` makes the load.
 
 use std::{collections::BTreeMap, fs, net::IpAddr, path::Path, time::Duration};
 

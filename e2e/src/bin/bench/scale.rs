@@ -1,8 +1,9 @@
 //! What many workloads cost: the first of them, all of them, operators at rest, and one more.
 //!
-//! Each workload is a `ConfigMap` that another member hosts. First some are applied one after the other; then the rest, many at a
-//! time; and when all report that they are ready and the operators have been measured at rest, some more one after the other. If
-//! each step costs what changed, the last take as long as the first.
+//! Each workload is a `ConfigMap` that another member hosts. First some are applied one after the
+//! other; then the rest, many at a time; and when all report that they are ready and the operators
+//! have been measured at rest, some more one after the other. If each step costs what changed, the
+//! last take as long as the first.
 
 use std::{
     io::{self, Write},
@@ -27,7 +28,8 @@ use super::{
 const SAMPLES: u32 = 50;
 /// How many are applied at a time, as `kubectl apply` does with a folder in a few terminals.
 const AT_ONCE: usize = 16;
-/// After the last object has arrived, until the home shows every workload as ready and operators have calmed down.
+/// After the last object has arrived, until the home shows every workload as ready and operators
+/// have calmed down.
 const SETTLE: Duration = Duration::from_mins(5);
 /// For how long the use of operators at rest is measured.
 const REST: Duration = Duration::from_secs(30);
@@ -51,7 +53,8 @@ struct Outcome {
     bench: &'static str,
     workloads: u32,
     members: u8,
-    /// One workload after the other, from the answer in the home to the object in the host: the first.
+    /// One workload after the other, from the answer in the home to the object in the host: the
+    /// first.
     first_p50_s: f64,
     /// The last.
     last_p50_s: f64,

@@ -1,9 +1,11 @@
 //! Whether anything moves though nothing fails.
 //!
-//! Three clusters run one workload. Between them every message is late by up to 200 ms and one in fifty is lost, and as many threads as the
-//! machine has processors do nothing but count. No member may be suspected, no leader replaced, and no replica moved.
+//! Three clusters run one workload. Between them every message is late by up to 200 ms and one in
+//! fifty is lost, and as many threads as the machine has processors do nothing but count. No member
+//! may be suspected, no leader replaced, and no replica moved.
 //!
-//! With `--faults`, it is the [long run of the shop](hanse_e2e::real::data::soak) on real pods instead.
+//! With `--faults`, it is the [long run of the shop](hanse_e2e::real::data::soak) on real pods
+//! instead.
 
 use std::{
     io::{self, Write},
@@ -38,8 +40,9 @@ pub(super) struct Arguments {
         value_parser = clap::value_parser!(u64).range(1..=10_000)
     )]
     minutes: u64,
-    /// Take examples/shop and examples/blog through power losses, partitions, slow members, drains, bad edits, upgrades and the events of
-    /// `harm`. Needs root, and the packages of `.ci/run pods`.
+    /// Take examples/shop and examples/blog through power losses, partitions, slow members, drains,
+    /// bad edits, upgrades and the events of `harm`. Needs root, and the packages of
+    /// `.ci/run pods`.
     #[arg(long, conflicts_with = "jitter")]
     faults: bool,
     /// The seed that chooses the faults.

@@ -1,4 +1,5 @@
-//! The requests that fail for a client that asks by name: three clusters with real pods, each a host and a name server, and unbound.
+//! The requests that fail for a client that asks by name: three clusters with real pods, each a
+//! host and a name server, and unbound.
 
 use std::{
     io::{self, Write as _},
@@ -167,7 +168,8 @@ fn namespace_in(machine: &Machine) -> &'static str {
     }
 }
 
-/// Starts the client just before the event. The resolver has then just cached the name for a whole TTL, which is the worst case.
+/// Starts the client just before the event. The resolver has then just cached the name for a whole
+/// TTL, which is the worst case.
 #[expect(clippy::disallowed_methods, reason = "the cached answer has to expire")]
 async fn begin(fleet: &RealFleet) -> Result<Child> {
     spread(fleet).await?;

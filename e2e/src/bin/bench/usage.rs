@@ -74,7 +74,8 @@ fn used_by(process: u32) -> Result<Used> {
         .trim()
         .parse()?;
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // Field 3 follows the name, which may contain spaces and brackets. Fields 14 and 15 are user and system time.
+    // Field 3 follows the name, which may contain spaces and brackets. Fields 14 and 15 are user
+    // and system time.
     let (_, fields) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
     let ticks = fields
         .split_whitespace()

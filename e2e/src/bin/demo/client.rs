@@ -1,7 +1,7 @@
 //! A client that asks for the workload by name.
 //!
-//! The DNS queries are real. The demo's pods run no containers, so a request counts as served if its address belongs to a running cluster
-//! with a ready replica.
+//! The DNS queries are real. The demo's pods run no containers, so a request counts as served if
+//! its address belongs to a running cluster with a ready replica.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -49,7 +49,8 @@ impl Client {
         Ok(Self { sites })
     }
 
-    /// Gives the workload of `home` a host name, and returns the name when it resolves to all members.
+    /// Gives the workload of `home` a host name, and returns the name when it resolves to all
+    /// members.
     pub(crate) async fn expose(&self, fleet: &Fleet, home: &str) -> Result<String> {
         let owner = &fleet.plan(home)?.owner;
         let host = format!("shop.apps.{owner}.example");
@@ -118,7 +119,8 @@ impl Client {
     }
 }
 
-/// Returns the workload to the example's spec: after the demo no controller gives a new host its load balancer.
+/// Returns the workload to the example's spec: after the demo no controller gives a new host its
+/// load balancer.
 pub(crate) async fn withdraw(fleet: &Fleet, home: &str) -> Result<()> {
     let patch = json!([
         {"op": "remove", "path": "/spec/manifests/2/spec/type"},

@@ -30,7 +30,8 @@ pub(crate) struct Summary {
     pub(crate) replaced: Duration,
     /// From the kill until all of these replicas are ready.
     pub(crate) ready: Duration,
-    /// From the restart until the member holds its lease again and every cluster runs exactly what is placed there.
+    /// From the restart until the member holds its lease again and every cluster runs exactly what
+    /// is placed there.
     pub(crate) healed: Duration,
     pub(crate) requests: Requests,
 }
@@ -60,7 +61,8 @@ impl Events {
         self.send(Event::Step(text.to_owned()));
     }
 
-    /// Sends an event. It is dropped if the receiver has ended: that error is returned by `Screen::close`.
+    /// Sends an event. It is dropped if the receiver has ended: that error is returned by
+    /// `Screen::close`.
     pub(crate) fn send(&self, event: Event) {
         let _ = self.0.send(event);
     }

@@ -1,7 +1,9 @@
-//! A federation of three clusters on this machine. It runs a workload, the leader's cluster is killed, and it recovers.
+//! A federation of three clusters on this machine. It runs a workload, the leader's cluster is
+//! killed, and it recovers.
 //!
-//! `story` runs the steps and measures them, `stage` reads the state of the clusters, `event` is what `story` reports,
-//! and `screen` shows state and events. `story` and `screen` do not import each other:
+//! `story` runs the steps and measures them, `stage` reads the state of the clusters, `event` is
+//! what `story` reports, and `screen` shows state and events. `story` and `screen` do not import
+//! each other:
 //!
 //! ```text
 //!         main
@@ -34,8 +36,8 @@ use self::{
 /// Name of the fleet, and of its directory.
 const FLEET: &str = "demo";
 
-/// Three clusters of three owners form a federation and run a workload. The leader's cluster is killed, and the other
-/// clusters run its replicas. Then it is started again and rejoins.
+/// Three clusters of three owners form a federation and run a workload. The leader's cluster is
+/// killed, and the other clusters run its replicas. Then it is started again and rejoins.
 #[derive(Debug, Parser)]
 #[command(name = "cargo demo", bin_name = "cargo demo")]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
@@ -43,7 +45,8 @@ struct Arguments {
     /// Print one JSON object per line; the last one is the summary.
     #[arg(long)]
     json: bool,
-    /// Leave everything running at the end, print the kubeconfigs, and link kubectl and the plugin into target/demo.
+    /// Leave everything running at the end, print the kubeconfigs, and link kubectl and the plugin
+    /// into target/demo.
     #[arg(long, conflicts_with = "stop")]
     keep: bool,
     /// Open the dashboard before the leader is killed, and keep everything running until Ctrl-C.

@@ -1,4 +1,5 @@
-//! Shows events and scenes: on a terminal as a table that is redrawn, elsewhere as one line per event, or as JSON.
+//! Shows events and scenes: on a terminal as a table that is redrawn, elsewhere as one line per
+//! event, or as JSON.
 //!
 //! ```text
 //! Events ── Event ──►┐
@@ -62,7 +63,8 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// Shows every event of `inbox` and every change of `stage` until the sender of `inbox` is dropped.
+    /// Shows every event of `inbox` and every change of `stage` until the sender of `inbox` is
+    /// dropped.
     pub(crate) fn open(look: Look, stage: Arc<Stage>, inbox: UnboundedReceiver<Event>) -> Self {
         let writer = Writer {
             look,
@@ -272,7 +274,8 @@ fn changes(before: &Scene, now: &Scene) -> Vec<(Value, String)> {
     changes
 }
 
-/// Rounded to milliseconds: the conditions are checked every 50 ms, so further digits would mean nothing.
+/// Rounded to milliseconds: the conditions are checked every 50 ms, so further digits would mean
+/// nothing.
 fn seconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1000.0).round() / 1000.0
 }

@@ -146,7 +146,8 @@ async fn federate(fleet: &mut Fleet, stage: &Stage, events: &Events) -> Result<(
 /// Returns the workload's home.
 async fn start_workload(fleet: &Fleet, stage: &Stage, events: &Events) -> Result<String> {
     let leader = fleet.leader().await?;
-    // Only the owner's cluster has the workload's status. It must be readable while the leader's cluster does not run.
+    // Only the owner's cluster has the workload's status. It must be readable while the leader's
+    // cluster does not run.
     let home = fleet
         .members()
         .find(|member| *member != leader)
@@ -180,7 +181,8 @@ impl<'a> Stopwatch<'a> {
         }
     }
 
-    /// Waits until `is_so` returns `Ok`, reports this as `name`, and returns the time since the cause.
+    /// Waits until `is_so` returns `Ok`, reports this as `name`, and returns the time since the
+    /// cause.
     async fn until(
         &self,
         name: &'static str,

@@ -1,4 +1,5 @@
-//! A primary loses its claims, a follower loses its claim, and a workload is deleted and created again. No copy may be erased.
+//! A primary loses its claims, a follower loses its claim, and a workload is deleted and created
+//! again. No copy may be erased.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::jiff::Timestamp;
@@ -8,7 +9,8 @@ use super::{
 };
 use crate::condition::{SOON, await_condition};
 
-/// Deletes the claim of the file server. The claim goes once its pods have gone, and Kubernetes or Hanse makes it again.
+/// Deletes the claim of the file server. The claim goes once its pods have gone, and Kubernetes or
+/// Hanse makes it again.
 const LOSE_CLAIM: &str = "kubectl -n amber--shop delete pvc data-files-0 --wait=false && \
      uid=$(kubectl -n amber--shop get pvc data-files-0 -o jsonpath={.metadata.uid}) && \
      kubectl -n amber--shop delete pod -l hanse.dev/data-node --wait=false && \
@@ -46,7 +48,8 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 impl Drill {
-    /// Waits for a copy of the files that began after this call. The status shows the copy of a lost claim for a few seconds more.
+    /// Waits for a copy of the files that began after this call. The status shows the copy of a
+    /// lost claim for a few seconds more.
     async fn await_new_copy(&self, member: &str) -> Result<()> {
         let began = Timestamp::now();
         await_condition(&format!("{member} has a new copy"), SOON, async || {
@@ -74,7 +77,8 @@ impl Drill {
         self.judge("handover", &MEMBERS, None).await
     }
 
-    /// The primaries in bergen must take no write, and riga's copies must start with every write before their time.
+    /// The primaries in bergen must take no write, and riga's copies must start with every write
+    /// before their time.
     async fn lose_the_primarys_claims(&mut self) -> Result<()> {
         self.shell("bergen", LOSE_CLAIM).await?;
         let delete = "kubectl -n amber--shop delete clusters.postgresql.cnpg.io orders --cascade=foreground --wait=false";

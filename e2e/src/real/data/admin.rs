@@ -1,9 +1,10 @@
-//! A random administrator works on small Helm releases, makes mistakes, and meets faults. Each release has a plain control that gets the
-//! same commands.
+//! A random administrator works on small Helm releases, makes mistakes, and meets faults. Each
+//! release has a plain control that gets the same commands.
 //!
-//! In a round, each release takes a few [`steps`] at its own pace, and is judged by the [`rules`] after one or two of them. Most rounds
-//! end with one of the [`faults`]. A release that breaks a rule is reported with its commands, and a new release takes its place.
-//! [`cases`] has fixed sequences, and [`crowd`] times many releases.
+//! In a round, each release takes a few [`steps`] at its own pace, and is judged by the [`rules`]
+//! after one or two of them. Most rounds end with one of the [`faults`]. A release that breaks a
+//! rule is reported with its commands, and a new release takes its place. [`cases`] has fixed
+//! sequences, and [`crowd`] times many releases.
 
 pub mod cases;
 mod cluster;

@@ -1,5 +1,6 @@
-//! The release of `examples/blog` is installed by Helm and federated. `MariaDB` takes ten writes a second and rebuilds its largest table
-//! again and again, so that many `Live` copies lack its log. `CHECK TABLE` judges each copy that Hanse would promote.
+//! The release of `examples/blog` is installed by Helm and federated. `MariaDB` takes ten writes a
+//! second and rebuilds its largest table again and again, so that many `Live` copies lack its log.
+//! `CHECK TABLE` judges each copy that Hanse would promote.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,7 +87,8 @@ fn is_following(copy: &Value) -> bool {
 }
 
 impl Drill {
-    /// `MariaDB` writes at each start, so the source's files wait for their owner if the kubelet was faster than the hold.
+    /// `MariaDB` writes at each start, so the source's files wait for their owner if the kubelet
+    /// was faster than the hold.
     pub(super) async fn give_up_late_writes(&self) -> Result<()> {
         let followed = await_condition("the source follows", SOON, async || {
             let status = self.status(BLOG).await?;
@@ -149,7 +151,8 @@ impl Drill {
         Ok(follows.await?)
     }
 
-    /// Waits until a condition has this reason and these words in the home, and returns its message.
+    /// Waits until a condition has this reason and these words in the home, and returns its
+    /// message.
     pub(super) async fn await_reason(
         &self,
         condition: &str,
@@ -282,8 +285,9 @@ impl Drill {
         )?)
     }
 
-    /// The successor's log is destroyed before its start. The advised command is a rewind while the source is off, and a return once
-    /// the source is back. The story runs each of the two commands after a failover of its own.
+    /// The successor's log is destroyed before its start. The advised command is a rewind while the
+    /// source is off, and a return once the source is back. The story runs each of the two commands
+    /// after a failover of its own.
     async fn fail_over_to_a_damaged_copy(&mut self) -> Result<()> {
         self.await_copies_of(SOURCE, PODS, &[HOME], "Current")
             .await?;

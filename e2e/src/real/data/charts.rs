@@ -1,5 +1,6 @@
-//! The charts of etcd and `RabbitMQ` in `e2e/testbed/charts` fail over to another owner, from namespaces with a quota and a `LimitRange`.
-//! Both programs have their namespace in their addresses and in their data.
+//! The charts of etcd and `RabbitMQ` in `e2e/testbed/charts` fail over to another owner, from
+//! namespaces with a quota and a `LimitRange`. Both programs have their namespace in their
+//! addresses and in their data.
 
 use std::{
     convert::Infallible,

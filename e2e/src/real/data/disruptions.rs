@@ -1,4 +1,5 @@
-//! Everyday events that hit Hanse in one member and leave the applications alone. Each event ends with its repair.
+//! Everyday events that hit Hanse in one member and leave the applications alone. Each event ends
+//! with its repair.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::condition::await_condition;
 pub(super) const VOTER: &str = "statefulset/hanse";
 const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
 
-/// The API server of a cluster that has just booted can time out for three minutes while all clusters share two cores.
+/// The API server of a cluster that has just booted can time out for three minutes while all
+/// clusters share two cores.
 const RETRIED_FOR: Duration = Duration::from_mins(4);
 
 /// An event, with its length in seconds.
@@ -79,8 +81,8 @@ impl Drill {
         self.retry(HOME, &script).await
     }
 
-    /// Repeats `command` until it succeeds. A command needs a quorum, and its member's operator and API server, which the previous fault
-    /// may have taken.
+    /// Repeats `command` until it succeeds. A command needs a quorum, and its member's operator and
+    /// API server, which the previous fault may have taken.
     pub(super) async fn retry(&self, member: &str, command: &str) -> Result<()> {
         let done = await_condition(command, RETRIED_FOR, async || {
             self.shell(member, command).await.map(drop)

@@ -1,4 +1,5 @@
-//! The leader's operators are starved of processor time, and later a follower loses power. No other member may suffer from either.
+//! The leader's operators are starved of processor time, and later a follower loses power. No other
+//! member may suffer from either.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::jiff::Timestamp;
@@ -33,7 +34,8 @@ pub async fn run() -> Result<()> {
     drill.fleet.end().await
 }
 
-/// Lets the operators of a machine run only for a moment every 0.3 s. That is often enough for Raft's heartbeats, and too seldom for leases.
+/// Lets the operators of a machine run only for a moment every 0.3 s. That is often enough for
+/// Raft's heartbeats, and too seldom for leases.
 pub(super) async fn starve(machine: &Machine, seconds: u32) -> Result<()> {
     let script = format!(
         "operators=$(pgrep --full '^/usr/local/bin/hanse-operator run') || {{ echo no operator runs >&2; exit 1; }}; \
@@ -48,7 +50,8 @@ impl Drill {
         self.shell("bergen", get).await
     }
 
-    /// The containers of the application in the healthy members, and the failures that their clients have logged.
+    /// The containers of the application in the healthy members, and the failures that their
+    /// clients have logged.
     async fn disturbances(&self) -> Result<Vec<String>> {
         let mut found = Vec::new();
         for member in HEALTHY {

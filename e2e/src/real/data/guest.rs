@@ -1,4 +1,5 @@
-//! An owner with one cluster rehearses in the follower of another owner, which enforces `NetworkPolicies`. The workload then moves there.
+//! An owner with one cluster rehearses in the follower of another owner, which enforces
+//! `NetworkPolicies`. The workload then moves there.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -83,7 +84,8 @@ impl Drill {
         self.await_output(HOME, result, "Passed").await
     }
 
-    /// The owner opens a shell in the other owner's cluster, and its own node port forwards callers there.
+    /// The owner opens a shell in the other owner's cluster, and its own node port forwards callers
+    /// there.
     async fn work_in_the_host(&self) -> Result<()> {
         let chart = self.fleet.packages.chart();
         let allow = format!(

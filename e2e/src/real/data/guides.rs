@@ -1,7 +1,7 @@
 //! Runs the commands of the manual on one federation, page after page in the order of its index.
 //!
-//! A block of commands runs in lubeck, unless its first line is a comment that names other members. Any other first comment names a
-//! prerequisite that these clusters lack, and leaves the block out.
+//! A block of commands runs in lubeck, unless its first line is a comment that names other members.
+//! Any other first comment names a prerequisite that these clusters lack, and leaves the block out.
 
 use std::{
     fs,
@@ -155,7 +155,8 @@ async fn provide_prerequisites(fleet: &RealFleet) -> Result<()> {
     setup::await_database_operators(fleet).await
 }
 
-/// Does the job of a cloud's controllers for ever: each Ingress and each Service of type `LoadBalancer` gets the machine's address.
+/// Does the job of a cloud's controllers for ever: each Ingress and each Service of type
+/// `LoadBalancer` gets the machine's address.
 async fn assign_load_balancers(machine: &Machine) {
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": machine.address()}]}}});
     let script = format!(

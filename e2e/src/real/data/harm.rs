@@ -1,7 +1,10 @@
-//! Everyday events hit four protected applications and a plain application, which all run in the owner's cluster.
+//! Everyday events hit four protected applications and a plain application, which all run in the
+//! owner's cluster.
 //!
-//! `twin` is the plain file server after `kubectl hanse federate`, and `fenced` the same after `federate --restart`. `files` is a written
-//! workload with a fence, and `orders` is `PostgreSQL` with a quorum. All four have the patience that the CLI writes. An event is an error if two servers took writes at once, or if an unreported write is missing.
+//! `twin` is the plain file server after `kubectl hanse federate`, and `fenced` the same after
+//! `federate --restart`. `files` is a written workload with a fence, and `orders` is `PostgreSQL`
+//! with a quorum. All four have the patience that the CLI writes. An event is an error if two
+//! servers took writes at once, or if an unreported write is missing.
 
 mod events;
 mod leave;
@@ -86,7 +89,8 @@ const EVENTS: [(&str, Event); 14] = [
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct Harm {
-    /// The gaps of more than a second between the writes of a client in the owner's cluster, in seconds.
+    /// The gaps of more than a second between the writes of a client in the owner's cluster, in
+    /// seconds.
     pub down_s: f64,
     /// The same for a client in another cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -294,7 +298,8 @@ impl Bench {
         Ok(())
     }
 
-    /// Moves the written workloads to `primary`, and waits until all are protected. The federated workloads return to their source by themselves.
+    /// Moves the written workloads to `primary`, and waits until all are protected. The federated
+    /// workloads return to their source by themselves.
     async fn settle(&self, primary: &str) -> Result<()> {
         for (store, member) in [
             (FILES, primary),

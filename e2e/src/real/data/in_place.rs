@@ -1,5 +1,6 @@
-//! Two clusters and a witness. A Helm release has a `CloudNativePG` database of three instances beside a volume. Its web tier calls
-//! `NAME-rw` with the generated password, and verifies the server with the generated CA. The team rehearses, and moves the source twice.
+//! Two clusters and a witness. A Helm release has a `CloudNativePG` database of three instances
+//! beside a volume. Its web tier calls `NAME-rw` with the generated password, and verifies the
+//! server with the generated CA. The team rehearses, and moves the source twice.
 
 use std::io::{self, Write as _};
 
@@ -160,7 +161,8 @@ impl Drill {
             .await
     }
 
-    /// Helm replaces the lists that Hanse has extended, with and without server-side apply. No instance restarts.
+    /// Helm replaces the lists that Hanse has extended, with and without server-side apply. No
+    /// instance restarts.
     async fn upgrade_the_lists(&mut self) -> Result<()> {
         let pods = format!("{INSTANCES} -o jsonpath='{{.items[*].metadata.uid}}'");
         let before = self.shell(SOURCE, &pods).await?;
@@ -182,7 +184,8 @@ impl Drill {
         self.judge_the_shop("upgrade", false).await
     }
 
-    /// Waits until the release is ready in `primary`. With a `follower`, it also has to be protected by three instances there.
+    /// Waits until the release is ready in `primary`. With a `follower`, it also has to be
+    /// protected by three instances there.
     async fn await_the_shop(&self, primary: &str, follower: Option<&str>) -> Result<()> {
         let wanted = format!("the shop runs in {primary}, and {follower:?} follows");
         await_condition(&wanted, 2 * SOON, async || {

@@ -1,4 +1,5 @@
-//! The real controllers of Kueue and `JobSet` in each machine, and a queue that lends the machine's GPU to guests.
+//! The real controllers of Kueue and `JobSet` in each machine, and a queue that lends the machine's
+//! GPU to guests.
 
 use std::{fs, path::Path};
 
@@ -59,8 +60,8 @@ async fn install_in(machine: &Machine) -> Result<()> {
     Ok(())
 }
 
-/// The webhook configurations of a controller on the node. The webhooks for pods and their controllers are left out, because they need the
-/// selectors of a full installation.
+/// The webhook configurations of a controller on the node. The webhooks for pods and their
+/// controllers are left out, because they need the selectors of a full installation.
 fn webhooks(directory: &Path, name: &str, port: u16, authority: &ByteString) -> Result<String> {
     let text = fs::read_to_string(directory.join("webhooks.yaml"))?;
     let mut configurations = Vec::new();

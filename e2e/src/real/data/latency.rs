@@ -1,4 +1,5 @@
-//! The latency of a commit with `commit: Quorum`, beside plain `PostgreSQL` with the same two synchronous standbys and no gateways.
+//! The latency of a commit with `commit: Quorum`, beside plain `PostgreSQL` with the same two
+//! synchronous standbys and no gateways.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,7 +14,8 @@ const ROUNDS: usize = 5;
 /// The round trip between two regions of one continent.
 const ROUND_TRIP: Duration = Duration::from_millis(10);
 
-/// That directory is a mount of the node's disk, on which the pods' volumes are too. Both replication streams use TLS, and no client does.
+/// That directory is a mount of the node's disk, on which the pods' volumes are too. Both
+/// replication streams use TLS, and no client does.
 const PRELUDE: &str =
     "set -e; export PGSSLMODE=disable; PATH=/usr/lib/postgresql/15/bin:$PATH; cd /run/plain";
 

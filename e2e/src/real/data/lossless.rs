@@ -1,5 +1,6 @@
-//! The database has `commit: Quorum`, and the volume has `rejoin` and `keep`. No event needs a command for the old primary, the database
-//! loses no acknowledged row, and one command undoes the removal of the files.
+//! The database has `commit: Quorum`, and the volume has `rejoin` and `keep`. No event needs a
+//! command for the old primary, the database loses no acknowledged row, and one command undoes the
+//! removal of the files.
 
 use std::collections::BTreeSet;
 
@@ -73,7 +74,8 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 impl Drill {
-    /// Waits until each workload is ready in `primary`, `followers` are current, and a failover would need no command.
+    /// Waits until each workload is ready in `primary`, `followers` are current, and a failover
+    /// would need no command.
     async fn await_protection(&self, primary: &str, followers: &[&str]) -> Result<()> {
         self.await_copies(primary, followers, "Current").await?;
         let wait = "kubectl wait fwl --all -n shop --for=condition=Protected --timeout=90s || \
@@ -91,7 +93,8 @@ impl Drill {
         Ok(())
     }
 
-    /// `CloudNativePG` applies no setting to a former primary until it has finished its own switch, so a failover would wait for that.
+    /// `CloudNativePG` applies no setting to a former primary until it has finished its own switch,
+    /// so a failover would wait for that.
     async fn await_demotion(&self) -> Result<()> {
         let get = "kubectl -n shop get clusters.postgresql.cnpg.io orders -o jsonpath={.status.switchReplicaClusterStatus.inProgress}";
         let ended = await_condition(
@@ -118,7 +121,8 @@ impl Drill {
         self.shell(HOME, wait).await.map(drop)
     }
 
-    /// Only the files may lack writes, and only after the reported bound. The old primary has saved these writes.
+    /// Only the files may lack writes, and only after the reported bound. The old primary has saved
+    /// these writes.
     async fn await_rejoin(
         &mut self,
         event: &'static str,

@@ -1,4 +1,5 @@
-//! The file server with its fence, its movers and the gateways loses power in clusters as providers make them.
+//! The file server with its fence, its movers and the gateways loses power in clusters as providers
+//! make them.
 
 use std::iter::zip;
 
@@ -19,7 +20,8 @@ pub async fn with_ipv6_only() -> Result<Outcomes> {
     lose_power(setup::install_with(fleet, &[FILES], setup::example).await?).await
 }
 
-/// Each cluster assigns another user to its pods, and refuses all other users. The application names no user.
+/// Each cluster assigns another user to its pods, and refuses all other users. The application
+/// names no user.
 pub async fn with_assigned_users() -> Result<Outcomes> {
     let fleet = setup::boot("users", &[FILES]).await?;
     for (machine, user) in zip(&fleet.machines, USERS) {

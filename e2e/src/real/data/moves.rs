@@ -1,5 +1,5 @@
-//! The shop's database moves twenty times, fails over, and rejoins. Each member has a web pod with a pool of connections, and a client
-//! that calls only that pod.
+//! The shop's database moves twenty times, fails over, and rejoins. Each member has a web pod with
+//! a pool of connections, and a client that calls only that pod.
 
 use std::{fs, path::PathBuf};
 
@@ -14,7 +14,8 @@ use crate::{
 
 pub(super) const MOVES: usize = 20;
 
-/// A pod that opens a new connection three times a second, and prints each failure. A connection may still break just as its server stops.
+/// A pod that opens a new connection three times a second, and prints each failure. A connection
+/// may still break just as its server stops.
 const START_A_NEWCOMER: &str = r"password=$(kubectl -n shop get secret orders-login -o jsonpath={.data.password} | base64 -d)
     kubectl -n shop run newcomer --image=registry.example/postgresql:15 --env=PGSSLMODE=disable --env=PGPASSWORD=$password --command -- \
     sh -c 'while sleep 0.3; do psql -qAt -h orders-primary -U app -c SELECT >/dev/null; done'
@@ -37,7 +38,8 @@ impl Client {
     }
 }
 
-/// Fails if a request fails after a move, if any request reaches a read-only database, or if an acknowledged row is lost.
+/// Fails if a request fails after a move, if any request reaches a read-only database, or if an
+/// acknowledged row is lost.
 pub async fn run() -> Result<()> {
     let with_quorum = |example: &str| {
         example.replace(

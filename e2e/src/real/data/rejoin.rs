@@ -1,5 +1,6 @@
-//! The database has three instances in each member and `rejoin: Automatic`, without a quorum. A primary that was cut off follows again
-//! without a command, and restic finds its lost rows in the saved copy.
+//! The database has three instances in each member and `rejoin: Automatic`, without a quorum. A
+//! primary that was cut off follows again without a command, and restic finds its lost rows in the
+//! saved copy.
 
 use anyhow::{Context as _, Result};
 

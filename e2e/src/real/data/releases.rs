@@ -1,7 +1,9 @@
-//! A federation of a released commit, with that commit's image, chart and examples, is upgraded as the manual says while clients use it.
+//! A federation of a released commit, with that commit's image, chart and examples, is upgraded as
+//! the manual says while clients use it.
 //!
-//! No request may fail, no write may be lost, and no container of an application may restart. The stores then go through a drain and a
-//! power loss, so that the copies that the release has made are promoted.
+//! No request may fail, no write may be lost, and no container of an application may restart. The
+//! stores then go through a drain and a power loss, so that the copies that the release has made
+//! are promoted.
 
 use std::{
     collections::BTreeSet,
@@ -80,7 +82,8 @@ fn example_of(store: Store) -> &'static str {
     }
 }
 
-/// Installs the release in each cluster, with values that each release has, and applies its example of a `HostingPolicy`.
+/// Installs the release in each cluster, with values that each release has, and applies its example
+/// of a `HostingPolicy`.
 pub(super) async fn federate(
     fleet: &RealFleet,
     release: &Release,
@@ -147,7 +150,8 @@ impl Drill {
         Ok(())
     }
 
-    /// The running containers of all applications and clients. Movers run the operator's image, so an upgrade replaces them.
+    /// The running containers of all applications and clients. Movers run the operator's image, so
+    /// an upgrade replaces them.
     async fn containers(&self) -> Result<BTreeSet<String>> {
         let list = r#"kubectl get pods --all-namespaces --field-selector=status.phase=Running,metadata.namespace!=hanse-system \
             -o jsonpath='{range .items[*]}{.metadata.name} {.status.containerStatuses[*].containerID}{"\n"}{end}'"#;

@@ -1,4 +1,5 @@
-//! Bad edits of the [`shop`], while clients outside ask for its host name. Each edit has to end without a person, and in one member.
+//! Bad edits of the [`shop`], while clients outside ask for its host name. Each edit has to end
+//! without a person, and in one member.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +16,8 @@ use tokio::time::Instant;
 use super::{Drill, HOME, MEMBERS, ORDERS, namespace_in, shop};
 use crate::condition::{SOON, await_condition, hold_condition};
 
-/// Short times, so that a run takes minutes. A pod of the database needs up to half a minute to start.
+/// Short times, so that a run takes minutes. A pod of the database needs up to half a minute to
+/// start.
 const WEB_TIMES: &str = "{soak: 20s, progressDeadline: 45s}";
 const DATA_TIMES: &str = "{soak: 20s, progressDeadline: 75s}";
 
@@ -71,8 +73,8 @@ impl Edit {
     }
 }
 
-/// Applies a missing image, a crashing container, a setting that fails the front page, and a missing image of the database. Then tries the
-/// edits and commands that an owner needs afterwards.
+/// Applies a missing image, a crashing container, a setting that fails the front page, and a
+/// missing image of the database. Then tries the edits and commands that an owner needs afterwards.
 pub async fn run() -> Result<BTreeMap<&'static str, Outcome>> {
     let (mut drill, _resolver) = Box::pin(shop::open("rollouts")).await?;
     let clients = shop::start_clients(&drill.fleet).await?;
@@ -200,7 +202,8 @@ impl Drill {
         self.await_hosts("files").await
     }
 
-    /// The owner restarts the web tier in all members, and then one pod of the database in another owner's cluster.
+    /// The owner restarts the web tier in all members, and then one pod of the database in another
+    /// owner's cluster.
     async fn restart_pods(&self) -> Result<()> {
         let before = self.pods("app=storefront").await?;
         self.shell(HOME, "kubectl hanse restart storefront -n shop")
@@ -331,7 +334,8 @@ impl Drill {
             .await
     }
 
-    /// The client prints a line for each acknowledged write, and for each error that differs from the error before it.
+    /// The client prints a line for each acknowledged write, and for each error that differs from
+    /// the error before it.
     fn write_errors(&self) -> Result<usize> {
         let log = fs::read_to_string(shop::client_log(&self.fleet, ORDERS))?;
         let lines = log

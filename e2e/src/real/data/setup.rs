@@ -1,4 +1,5 @@
-//! Three clusters with gateways, `CloudNativePG`, the grants of `docs/guides/volumes.md`, and the two examples.
+//! Three clusters with gateways, `CloudNativePG`, the grants of `docs/guides/volumes.md`, and the
+//! two examples.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +20,8 @@ const VOLUMES: usize = 10;
 
 pub(super) const RIGHTS: &str = "--set rbac.sources=true";
 
-/// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
+/// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a
+/// store needs it.
 pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
     boot_with(name, stores, Family::Ipv4, &[]).await
 }
@@ -143,8 +145,9 @@ pub(super) async fn grant_the_stores(fleet: &RealFleet) -> Result<()> {
     Ok(())
 }
 
-/// The operator of `CloudNativePG` serves its webhook only once the kubelet has mounted its new certificate, which can take two minutes. A
-/// member that refuses the database for one minute is left out for ten.
+/// The operator of `CloudNativePG` serves its webhook only once the kubelet has mounted its new
+/// certificate, which can take two minutes. A member that refuses the database for one minute is
+/// left out for ten.
 pub(super) async fn await_database_operators(fleet: &RealFleet) -> Result<()> {
     let wait = "kubectl -n cnpg-system rollout status deployment --timeout=3m";
     try_join_all(fleet.machines.iter().map(|machine| machine.shell(wait))).await?;
@@ -183,7 +186,8 @@ pub(super) fn with_local_images(example: &str) -> String {
         .replace("[serve, webdav, /data, --addr=:8080]", "[files, /data]")
 }
 
-/// A pod beside the workloads that Hanse does not manage, so that it writes on in a cluster that is cut off or has just booted.
+/// A pod beside the workloads that Hanse does not manage, so that it writes on in a cluster that is
+/// cut off or has just booted.
 pub(super) fn client(machine: &Machine, store: Store) -> String {
     let container = json!({
         "name": "client", "image": POD_IMAGE, "args": ["write", store.kind, store.address],

@@ -1,6 +1,8 @@
-//! The application of `examples/shop`, set up by the commands of its README, through a drain and a power loss.
+//! The application of `examples/shop`, set up by the commands of its README, through a drain and a
+//! power loss.
 //!
-//! The clients are outside all clusters. They ask a resolver for the host name, and write through the web tier.
+//! The clients are outside all clusters. They ask a resolver for the host name, and write through
+//! the web tier.
 
 use std::{fs, path::PathBuf};
 
@@ -29,7 +31,8 @@ pub(super) const CUSTOMER: &str = "customer";
 
 const STORES: [Store; 2] = [FILES, ORDERS];
 
-/// Installs the shop, and waits until it serves. The parent zone and the resolver end when they are dropped.
+/// Installs the shop, and waits until it serves. The parent zone and the resolver end when they are
+/// dropped.
 pub(super) async fn open(name: &str) -> Result<(Drill, [Process; 2])> {
     open_with(name, str::to_owned).await
 }
@@ -129,7 +132,8 @@ async fn await_storefront(fleet: &RealFleet) -> Result<()> {
     Ok(())
 }
 
-/// Does the job of the clouds' controllers for each Service of type `LoadBalancer` of the shop in these members.
+/// Does the job of the clouds' controllers for each Service of type `LoadBalancer` of the shop in
+/// these members.
 pub(super) async fn assign_load_balancers(fleet: &RealFleet, members: &[&str]) {
     let pending = r#"-o jsonpath='{range .items[?(@.spec.type=="LoadBalancer")]}{.metadata.name}{.status.loadBalancer.ingress[0].ip} {end}'"#;
     for machine in fleet

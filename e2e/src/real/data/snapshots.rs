@@ -1,4 +1,5 @@
-//! The file server has `consistency: Snapshot`, on Btrfs and with the snapshot controller of Kubernetes.
+//! The file server has `consistency: Snapshot`, on Btrfs and with the snapshot controller of
+//! Kubernetes.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -84,7 +85,8 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 impl Drill {
-    /// Waits until `member` has none of the objects that it has for snapshots now, and has newer objects.
+    /// Waits until `member` has none of the objects that it has for snapshots now, and has newer
+    /// objects.
     async fn await_deletions(&self, member: &str) -> Result<()> {
         let before = self.shell(member, LIST_OBJECTS).await?;
         ensure!(!before.is_empty(), "{member} has no snapshot");

@@ -1,7 +1,9 @@
-//! The [`shop`], with `commit: Quorum` and `rejoin: Automatic`, and the blog under a seeded series of faults. No step is a person's repair.
+//! The [`shop`], with `commit: Quorum` and `rejoin: Automatic`, and the blog under a seeded series
+//! of faults. No step is a person's repair.
 //!
-//! The run fails if the database loses an acknowledged row, if a volume loses a write from before the reported bound, if two servers take
-//! writes in turn, if the shop does not heal, or if it stops during the loss of one member although `status` had said SAFE.
+//! The run fails if the database loses an acknowledged row, if a volume loses a write from before
+//! the reported bound, if two servers take writes in turn, if the shop does not heal, or if it
+//! stops during the loss of one member although `status` had said SAFE.
 
 mod blog;
 mod faults;
@@ -26,10 +28,12 @@ use crate::condition::await_condition;
 /// A database that rejoins is cloned anew, and two members may do so one after the other.
 const HEALS_WITHIN: Duration = Duration::from_mins(6);
 
-/// Each rejoin of the database uses up a volume, each new follower of the blog takes four, and a fault lasts about a minute.
+/// Each rejoin of the database uses up a volume, each new follower of the blog takes four, and a
+/// fault lasts about a minute.
 const VOLUMES_PER_MINUTE: usize = 3;
 
-/// The time between two writes to each store. Faster clients and the copies of their files would leave no processor time for a failover.
+/// The time between two writes to each store. Faster clients and the copies of their files would
+/// leave no processor time for a failover.
 const CLIENTS: [(Store, &str); 3] = [
     (FILES, "250ms"),
     (ORDERS, "100ms"),
@@ -39,8 +43,8 @@ const CLIENTS: [(Store, &str); 3] = [
 /// The shop's database and volume have two followers each, and the blog has one follower.
 const COPIES: usize = 5;
 
-/// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a node. A mover that has changed its
-/// role runs as `/proc/self/exe`.
+/// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a
+/// node. A mover that has changed its role runs as `/proc/self/exe`.
 const MEMORY: &str = "for process in $(pgrep --exact hanse-operator; pgrep --full '^/proc/self/exe mover'); do \
     echo $(awk '/^RssAnon/ { print $2 }' /proc/$process/status) $(tr '\\0' ' ' </proc/$process/cmdline | cut -d' ' -f2); done";
 
@@ -126,7 +130,8 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
     Ok(report)
 }
 
-/// The example with the settings that need no person after a failover, and with rollouts that end within a minute.
+/// The example with the settings that need no person after a failover, and with rollouts that end
+/// within a minute.
 fn without_repairs(example: &str) -> String {
     example
         .replace(
@@ -157,7 +162,8 @@ impl Drill {
         safety.to_owned()
     }
 
-    /// Ends the maintenance, reverts bad edits as Git would, and waits until the shop is whole and its clients write.
+    /// Ends the maintenance, reverts bad edits as Git would, and waits until the shop is whole and
+    /// its clients write.
     async fn heal(&mut self) -> Result<()> {
         await_condition("the shop heals", HEALS_WITHIN, async || {
             shop::assign_load_balancers(&self.fleet, &MEMBERS).await;

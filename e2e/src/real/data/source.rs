@@ -1,4 +1,5 @@
-//! Two clusters and a witness. A Helm release with a volume runs in bergen before it is federated, fails over to lubeck, and moves back.
+//! Two clusters and a witness. A Helm release with a volume runs in bergen before it is federated,
+//! fails over to lubeck, and moves back.
 
 use std::{
     fs,
@@ -42,13 +43,15 @@ const TITLE: &str =
 const RUN_A_HOOK: &str = r#"kubectl -n shop run hook --image=registry.example/pod:1 \
     --overrides='{"spec": {"volumes": [{"name": "pages", "persistentVolumeClaim": {"claimName": "wiki"}}]}}'"#;
 
-/// Ten syncs as Flux makes them, and a sync of a new title. Without force, a field that Hanse had changed would be a conflict.
+/// Ten syncs as Flux makes them, and a sync of a new title. Without force, a field that Hanse had
+/// changed would be a conflict.
 const SYNC_TEN_TIMES: &str = "helm get manifest wiki -n shop > release.yaml
     sync='kubectl -n shop apply --server-side --field-manager=kustomize-controller'
     for round in $(seq 10); do $sync -f release.yaml; done
     sed s/second/third/ release.yaml | $sync --force-conflicts -f -";
 
-/// Each change makes the controller try a pod, and each denial doubles its backoff: up to 16 minutes, as after a hold of hours.
+/// Each change makes the controller try a pod, and each denial doubles its backoff: up to 16
+/// minutes, as after a hold of hours.
 const RAISE_THE_BACKOFF: &str = "for attempt in $(seq 25); do kubectl -n shop annotate replicasets -l app=wiki --overwrite attempt=$attempt; done";
 
 /// Prints the directory of the application's volume on its node.
@@ -188,7 +191,8 @@ impl Drill {
         self.shell(SOURCE, &upgrade).await.map(drop)
     }
 
-    /// Prints the time from the end of the hold until the pod exists. A creation time has whole seconds.
+    /// Prints the time from the end of the hold until the pod exists. A creation time has whole
+    /// seconds.
     async fn print_wait_for_the_pod(&self) -> Result<()> {
         let get = r"kubectl -n shop get replicasets,pods -l app=wiki -o jsonpath='{..hanse\.dev/released} {.items[-1].metadata.creationTimestamp}'";
         let times = self.shell(SOURCE, get).await?;
@@ -273,7 +277,8 @@ impl Drill {
             .map(drop)
     }
 
-    /// The same chart with a second tier, rendered by `helm template`, which generates another password at each run.
+    /// The same chart with a second tier, rendered by `helm template`, which generates another
+    /// password at each run.
     async fn wrap_with_data(&self) -> Result<()> {
         let chart = workspace::root().join("e2e/tests/federate/wiki");
         let pipeline = |title: &str| {
@@ -381,7 +386,8 @@ impl Drill {
         self.shell(SOURCE, faster).await.map(drop)
     }
 
-    /// While lubeck is the primary, Helm is stopped in the source, no sync or hook starts a pod there, and a sync reaches lubeck.
+    /// While lubeck is the primary, Helm is stopped in the source, no sync or hook starts a pod
+    /// there, and a sync reaches lubeck.
     async fn stay_held(&self) -> Result<()> {
         self.await_copies(HOME, &[SOURCE], "Current").await?;
         let upgrade = self.upgrade("third").await;

@@ -1,4 +1,5 @@
-//! The release of [`whole`] takes writes. Its team rehearses a failover, loses the source, works in the survivor, and moves back.
+//! The release of [`whole`] takes writes. Its team rehearses a failover, loses the source, works in
+//! the survivor, and moves back.
 
 use std::{
     fs,
@@ -150,7 +151,8 @@ impl Drill {
         Ok(copied.await?)
     }
 
-    /// A table that the application does not read is damaged in production, and so in each later copy.
+    /// A table that the application does not read is damaged in production, and so in each later
+    /// copy.
     async fn rehearse_damage_and_repair(&self, rehearse: &str) -> Result<()> {
         self.sql(
             SOURCE,

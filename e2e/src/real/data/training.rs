@@ -1,5 +1,5 @@
-//! The training of `examples/training` loses the power of its host, and its successor is drained. The members get a GPU one after another. It exists
-//! only in the status of their node.
+//! The training of `examples/training` loses the power of its host, and its successor is drained.
+//! The members get a GPU one after another. It exists only in the status of their node.
 
 use std::{
     fs,
@@ -28,7 +28,8 @@ const TRAINING: Duration = Duration::from_mins(20);
 pub enum Trainer {
     /// `pod train` in a Job.
     Counter,
-    /// The example's script in its `JobSet`, admitted by the Kueue of each host. The first host also takes its GPU back.
+    /// The example's script in its `JobSet`, admitted by the Kueue of each host. The first host
+    /// also takes its GPU back.
     PyTorch,
 }
 
@@ -187,7 +188,8 @@ impl Story {
         self.await_step("bergen", applied).await
     }
 
-    /// Waits for a run in `member` that has begun after `since`, and returns the time until its first step.
+    /// Waits for a run in `member` that has begun after `since`, and returns the time until its
+    /// first step.
     async fn await_step(&mut self, member: &str, since: Duration) -> Result<Duration> {
         let wait = await_condition(format!("{member} trains"), SOON, async || {
             let runs = self.steps.runs(&self.fleet)?;
@@ -222,7 +224,8 @@ impl Story {
         Ok(())
     }
 
-    /// The owner of bergen submits a job of its own, for which Kueue evicts the guest. That job ends once riga has taken over.
+    /// The owner of bergen submits a job of its own, for which Kueue evicts the guest. That job
+    /// ends once riga has taken over.
     async fn take_gpu_back(&mut self) -> Result<()> {
         self.await_copies("bergen", &[HOME, "riga"]).await?;
         let resources = json!({"limits": {"nvidia.com/gpu": 1}});

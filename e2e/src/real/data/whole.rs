@@ -1,5 +1,6 @@
-//! Two clusters of two nodes, and a witness. The commands of `docs/guides/helm-releases.md` protect a whole Helm release: the blog with two web pods
-//! and its database on the other node, a Redis of three pods, a `CronJob` and a Role, in a namespace that enforces `Restricted`.
+//! Two clusters of two nodes, and a witness. The commands of `docs/guides/helm-releases.md` protect
+//! a whole Helm release: the blog with two web pods and its database on the other node, a Redis of
+//! three pods, a `CronJob` and a Role, in a namespace that enforces `Restricted`.
 
 use std::{
     fs,
@@ -44,7 +45,8 @@ const APPLICATION: &str =
 /// Prints the name of each mover's pod, and the restarts of its container.
 const MOVERS: &str = "kubectl -n shop get pods -l hanse.dev/data -o jsonpath='{range .items[*]}{.metadata.name} {..restartCount},{end}'";
 
-/// Starts the clusters, and protects the release. The servers outside the clusters end when they are dropped.
+/// Starts the clusters, and protects the release. The servers outside the clusters end when they
+/// are dropped.
 pub(super) async fn open(name: &str) -> Result<(Drill, (Process, [Process; 2]))> {
     let images = workspace::target_dir().join("testbed/blog");
     script("build.sh", &images).await?;
@@ -64,7 +66,8 @@ pub(super) async fn open(name: &str) -> Result<(Drill, (Process, [Process; 2]))>
     Ok((drill, servers))
 }
 
-/// Runs the story with so many `copies`. With `goes_on`, it also drains a node, returns to the source, kills a node and leaves Hanse.
+/// Runs the story with so many `copies`. With `goes_on`, it also drains a node, returns to the
+/// source, kills a node and leaves Hanse.
 pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
     let (mut drill, _servers) = Box::pin(open("whole")).await?;
     let client = shop::start_client(&drill.fleet, BLOG).await?;
@@ -93,7 +96,8 @@ pub struct Moves {
     pub moves_s: Vec<f64>,
 }
 
-/// Restarts the release under writes, and then moves it [`MOVES`] times. Fails if an acknowledged write is lost.
+/// Restarts the release under writes, and then moves it [`MOVES`] times. Fails if an acknowledged
+/// write is lost.
 pub async fn move_often() -> Result<Moves> {
     let (mut drill, _servers) = Box::pin(open("whole")).await?;
     let client = shop::start_client(&drill.fleet, BLOG).await?;
@@ -136,8 +140,8 @@ async fn counter_in(directory: &Path) -> Result<u64> {
 }
 
 impl Drill {
-    /// Returns the seconds in which the release took no write, once the follower has a copy from after that gap. Without such a copy,
-    /// the next `promote --yes` would accept a loss.
+    /// Returns the seconds in which the release took no write, once the follower has a copy from
+    /// after that gap. Without such a copy, the next `promote --yes` would accept a loss.
     async fn outage_of(
         &mut self,
         event: &'static str,
@@ -314,7 +318,8 @@ impl Drill {
         self.check_tables(HOME).await?;
         self.judge("power_loss", &[CUSTOMER], Some(SOURCE)).await?;
         self.ensure_fences_and_two_nodes(HOME).await?;
-        // The scheduler weighs the spread of Redis against the nodes of its movers, so a mover of Redis may have followed its pod.
+        // The scheduler weighs the spread of Redis against the nodes of its movers, so a mover of
+        // Redis may have followed its pod.
         let now = self.shell(HOME, MOVERS).await?;
         let kept = movers
             .split_terminator(',')

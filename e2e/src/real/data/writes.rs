@@ -18,8 +18,9 @@ use crate::{real::RealFleet, workspace};
 pub struct Outcome {
     /// The acknowledged writes since the last event.
     pub writes: usize,
-    /// The time from the first server's last write to the last server's first write, in seconds. It includes the working time of each server
-    /// between these two, and a restart counts as another server.
+    /// The time from the first server's last write to the last server's first write, in seconds. It
+    /// includes the working time of each server between these two, and a restart counts as another
+    /// server.
     pub outage_s: f64,
     /// The acknowledged writes that are missing.
     pub lost_writes: usize,
@@ -37,7 +38,8 @@ pub struct Availability {
     pub writes: usize,
     /// The acknowledged writes that are missing.
     pub lost_writes: usize,
-    /// The share of the time outside of gaps, in percent. A gap is more than a second without an acknowledged write.
+    /// The share of the time outside of gaps, in percent. A gap is more than a second without an
+    /// acknowledged write.
     pub available_percent: f64,
     /// The longest gap, in seconds.
     pub longest_gap_s: f64,
@@ -135,7 +137,8 @@ impl Writes {
         }
     }
 
-    /// The sum of the gaps of the client in `member` that ended after `since_ms`, in seconds; `None` without such a client.
+    /// The sum of the gaps of the client in `member` that ended after `since_ms`, in seconds;
+    /// `None` without such a client.
     pub(super) fn downtime_s(&self, member: &str, since_ms: u64) -> Option<f64> {
         let own = self.by_id.iter().filter(|(id, _)| id.starts_with(member));
         let mut times: Vec<_> = own.map(|(_, write)| write.acknowledged_ms).collect();
@@ -194,7 +197,8 @@ impl Writes {
         Ok(())
     }
 
-    /// `stored` has the ids in the primary. `after_ms` is the time after which Hanse says that writes may be lost.
+    /// `stored` has the ids in the primary. `after_ms` is the time after which Hanse says that
+    /// writes may be lost.
     pub(super) fn judge(&mut self, stored: &str, after_ms: Option<u64>) -> Result<Outcome> {
         let mut all: Vec<_> = self.by_id.values().copied().collect();
         all.sort_by_key(|it| it.at_ms);

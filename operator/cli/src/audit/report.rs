@@ -21,7 +21,8 @@ use crate::{
     table::{Cell, Paint, Table},
 };
 
-/// Print a report of the members that hold a workload's pods, data and Secret key, signed by most voters.
+/// Print a report of the members that hold a workload's pods, data and Secret key, signed by most
+/// voters.
 #[derive(Debug, Args)]
 pub(super) struct Report {
     /// Name of the `FederatedWorkload`, or NAMESPACE/NAME.

@@ -112,7 +112,8 @@ pub(super) async fn storage_class(client: &Client, wanted: Option<&str>) -> Line
     Line::failed("storage", &message, &remedy)
 }
 
-/// A warning if the cluster has a node autoscaler, and no operator in `namespace` knows that. A failed request means no warning.
+/// A warning if the cluster has a node autoscaler, and no operator in `namespace` knows that. A
+/// failed request means no warning.
 pub(super) async fn autoscaler(client: &Client, namespace: &str) -> Option<Line> {
     let served = answer(Asked::of("get", "API groups"), client.list_api_groups())
         .await

@@ -1,4 +1,5 @@
-//! Checks that this cluster's name server answers, and that the parent of each zone delegates to it.
+//! Checks that this cluster's name server answers, and that the parent of each zone delegates to
+//! it.
 
 use std::{
     collections::BTreeSet,
@@ -165,7 +166,8 @@ impl Resolver {
             .collect()
     }
 
-    /// The NS records for `zone` in its parent. The resolver itself would give the records of the zone.
+    /// The NS records for `zone` in its parent. The resolver itself would give the records of the
+    /// zone.
     async fn delegation(&self, zone: &str) -> Vec<String> {
         for parent in ancestors(zone).skip(1) {
             let servers = name_servers(self.0, parent).await;

@@ -164,7 +164,8 @@ impl Membership {
         };
         let remedy = "let the address lead to the Service `hanse-peer` by plain TCP, without TLS termination, and open it to all members; or \
                       correct the chart value `peer.address`";
-        // The view from outside counts: some load balancers cannot be reached from inside their own cluster.
+        // The view from outside counts: some load balancers cannot be reached from inside their own
+        // cluster.
         let mut from_outside = Vec::new();
         for (name, probe) in &self.checkup.peers {
             if let Probe::Answered { reached } = probe

@@ -1,4 +1,5 @@
-//! The check of a cluster that pulls the operator's image with a login: whether fences and movers get that login.
+//! The check of a cluster that pulls the operator's image with a login: whether fences and movers
+//! get that login.
 
 use hanse_core::data::ChartSettings;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -7,7 +8,8 @@ use kube::{Api, Client};
 use super::line::Line;
 use crate::{failure::Asked, federation::answer};
 
-/// No line without the chart value `imagePullSecrets`, or for a user who may not read the `ConfigMaps` of the operator.
+/// No line without the chart value `imagePullSecrets`, or for a user who may not read the
+/// `ConfigMaps` of the operator.
 pub(super) async fn line(client: &Client, namespace: &str) -> Option<Line> {
     let maps = Api::<ConfigMap>::namespaced(client.clone(), namespace);
     let asked = Asked::of("get", "configmaps").within(namespace);

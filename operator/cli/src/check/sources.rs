@@ -1,4 +1,5 @@
-//! The checks of a cluster that may be a source: whether its pods get fences, and start again with them.
+//! The checks of a cluster that may be a source: whether its pods get fences, and start again with
+//! them.
 
 use k8s_openapi::api::{
     admissionregistration::v1::MutatingWebhookConfiguration,

@@ -1,7 +1,8 @@
 //! Keeps other web pages and other users of this machine out.
 //!
-//! Data needs a bearer token, which the page gets in the fragment of its address. It is no cookie, because a browser sends the cookies of
-//! 127.0.0.1 to every port there. A foreign `Host` is refused, so a DNS name that is rebound to 127.0.0.1 gets nothing at all.
+//! Data needs a bearer token, which the page gets in the fragment of its address. It is no cookie,
+//! because a browser sends the cookies of 127.0.0.1 to every port there. A foreign `Host` is
+//! refused, so a DNS name that is rebound to 127.0.0.1 gets nothing at all.
 
 use std::sync::{Arc, Mutex};
 
@@ -32,7 +33,8 @@ const RESPONSE_HEADERS: [(&str, &str); 6] = [
 /// The secrets of one run of the dashboard.
 pub(super) struct Access {
     token: String,
-    /// Can be exchanged for the token once. The browser is started with it, because every user can read a command line.
+    /// Can be exchanged for the token once. The browser is started with it, because every user can
+    /// read a command line.
     ticket: Mutex<Option<String>>,
 }
 

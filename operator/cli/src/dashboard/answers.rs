@@ -21,7 +21,8 @@ use crate::{
     usage::{Line, this_month},
 };
 
-/// Removes control characters from every string: they come from other owners, and could make one text look like another.
+/// Removes control characters from every string: they come from other owners, and could make one
+/// text look like another.
 pub(super) fn cleaned(mut value: Value) -> Value {
     clean_strings(&mut value);
     value

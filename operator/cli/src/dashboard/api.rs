@@ -123,7 +123,8 @@ impl Backend {
         }
     }
 
-    /// Runs a question in a task of its own, so that it deletes its object in the cluster even if the browser hangs up.
+    /// Runs a question in a task of its own, so that it deletes its object in the cluster even if
+    /// the browser hangs up.
     async fn detached<T: Send + 'static>(
         &self,
         question: impl Future<Output = Result<T, Failure>> + Send + 'static,

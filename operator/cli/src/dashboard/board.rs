@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use super::summary::{self, Summary};
 use crate::{failure::Failure, members, prose::clean, status};
 
-/// Beyond this many deleted workloads, they are forgotten, and a page that lags fetches all workloads again.
+/// Beyond this many deleted workloads, they are forgotten, and a page that lags fetches all
+/// workloads again.
 const MAX_TOMBSTONES: usize = 10_000;
 
 /// Without an answer of the API server for this long, the page is out of date.
@@ -140,8 +141,9 @@ impl Board {
         Some(problem)
     }
 
-    /// The federation, its members, and the workloads that changed after version `since`. No verdict is given on a part of the objects:
-    /// until all are loaded, the answer has only `stale`.
+    /// The federation, its members, and the workloads that changed after version `since`. No
+    /// verdict is given on a part of the objects: until all are loaded, the answer has only
+    /// `stale`.
     pub(super) fn update(&self, since: u64) -> Value {
         let stale = self.staleness();
         let Some(contact) = self.contact.as_ref().filter(|_| self.loaded.len() == 3) else {
@@ -161,7 +163,8 @@ impl Board {
     }
 }
 
-/// Rows by key, with an index by the version of their last change, so that a poll costs only the changed rows.
+/// Rows by key, with an index by the version of their last change, so that a poll costs only the
+/// changed rows.
 #[derive(Default)]
 struct Changes {
     /// A deleted workload leaves `None`.

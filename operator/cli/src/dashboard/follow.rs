@@ -67,7 +67,8 @@ struct Watch<K> {
 }
 
 impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watch<K> {
-    /// Starts with a new list after each error: a resumed watch would not say when it has caught up.
+    /// Starts with a new list after each error: a resumed watch would not say when it has caught
+    /// up.
     async fn run(&self, board: &Mutex<Board>) {
         loop {
             let config = watcher::Config::default().timeout(WATCH_SECONDS);

@@ -1,4 +1,5 @@
-//! A workload as the page shows it: a short row for the list, and its details. Neither has a manifest, which may hold a Secret.
+//! A workload as the page shows it: a short row for the list, and its details. Neither has a
+//! manifest, which may hold a Secret.
 
 use hanse_crds::{FederatedWorkload, PlacementMode, PlacementState, RehearsalStatus, Survives};
 use kube::ResourceExt as _;

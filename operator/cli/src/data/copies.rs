@@ -20,7 +20,8 @@ use crate::{
 /// List the copies of a workload's data, the newest first.
 #[derive(Debug, Args)]
 pub(crate) struct Copies {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Output format.

@@ -31,7 +31,8 @@ pub(super) async fn decide(
         .await
 }
 
-/// The decision as an edit of `spec.data`, for a federation below level 4. The planner then chooses the copy itself.
+/// The decision as an edit of `spec.data`, for a federation below level 4. The planner then chooses
+/// the copy itself.
 fn as_fields(workload: &Workload, plan: &Plan) -> Result<Value, Failure> {
     let is_planners_choice =
         super::plan::accept_loss(&workload.status).is_ok_and(|own| own == *plan);

@@ -1,4 +1,5 @@
-//! `kubectl hanse erase`: has a member delete the claims and Secrets that a deleted workload left there.
+//! `kubectl hanse erase`: has a member delete the claims and Secrets that a deleted workload left
+//! there.
 
 use std::time::Duration;
 
@@ -17,11 +18,13 @@ use crate::{
 
 /// Delete the data that a deleted workload left in a member.
 ///
-/// `kubectl hanse status` lists the kept copies, and the Event `CopiesStay` of the deletion names each member that may have claims. The
-/// member deletes the workload's claims with all older copies, and its kept Secrets.
+/// `kubectl hanse status` lists the kept copies, and the Event `CopiesStay` of the deletion names
+/// each member that may have claims. The member deletes the workload's claims with all older
+/// copies, and its kept Secrets.
 #[derive(Debug, Args)]
 pub(crate) struct Erase {
-    /// Name of the deleted `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the deleted `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to
+    /// --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// The member with the claims.

@@ -1,4 +1,5 @@
-//! Turns the status of a workload into a decision, with its consequence in words. Pure. An error is the reason for a refusal.
+//! Turns the status of a workload into a decision, with its consequence in words. Pure. An error is
+//! the reason for a refusal.
 
 use hanse_core::{
     cause::{Cause, older::cause_in},
@@ -74,7 +75,8 @@ fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool
     placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
 }
 
-/// The message of `Protected`, if the data has a current copy and the application may not work in another member.
+/// The message of `Protected`, if the data has a current copy and the application may not work in
+/// another member.
 fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
     let protected = status
         .conditions
@@ -92,7 +94,8 @@ fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
     .then(|| clean(&protected.message))
 }
 
-/// Whether the primary's data is being copied. Most reasons against the protection have no bearing on that.
+/// Whether the primary's data is being copied. Most reasons against the protection have no bearing
+/// on that.
 fn is_copied(status: &FederatedWorkloadStatus) -> bool {
     const NOT_COPIED: [&str; 7] = [
         "CommitsWait",
@@ -148,7 +151,8 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
         return Err(format!("{member} has no complete copy yet"));
     }
     let keeps_up = copy.state == CopyState::Current && copy.message.is_empty() && is_copied(status);
-    // An application that is not ready can hand over too, if its data is being copied. Its stop puts a busy file at rest.
+    // An application that is not ready can hand over too, if its data is being copied. Its stop
+    // puts a busy file at rest.
     if (keeps_up || copy.busy) && is_primary_up(status, data) {
         return Ok(Plan {
             decision: DataDecision::HandOver {
@@ -168,8 +172,8 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
     replacement(data, Some(copy))
 }
 
-/// Whether `promote` would lose writes although the primary is ready and the copy is current. One failed attempt to copy, as after a
-/// restart of the primary's pods, is enough for that.
+/// Whether `promote` would lose writes although the primary is ready and the copy is current. One
+/// failed attempt to copy, as after a restart of the primary's pods, is enough for that.
 pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str) -> bool {
     let is_current = living_copy(status, member).is_ok_and(|copy| copy.state == CopyState::Current);
     let is_ready = data(status).is_ok_and(|data| is_primary_ready(status, data));
@@ -178,7 +182,8 @@ pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str)
     is_current && is_ready && loses_writes
 }
 
-/// Whether `member` is the primary, and may only need time to start. `promote` would accept its volumes before they are restored.
+/// Whether `member` is the primary, and may only need time to start. `promote` would accept its
+/// volumes before they are restored.
 pub(super) fn is_starting(status: &FederatedWorkloadStatus, member: &str) -> bool {
     let starting = [PlacementState::Pending, PlacementState::Applied];
     data(status).is_ok_and(|data| data.primary == member)
@@ -189,7 +194,8 @@ pub(super) fn is_starting(status: &FederatedWorkloadStatus, member: &str) -> boo
         && status.conditions.iter().all(|row| row.reason != DATA_LOST)
 }
 
-/// Whether a primary that was starting needs no promotion any more: it is ready, or the deletion that waited for it has gone on.
+/// Whether a primary that was starting needs no promotion any more: it is ready, or the deletion
+/// that waited for it has gone on.
 pub(super) fn has_started(status: &FederatedWorkloadStatus, member: &str) -> bool {
     let is_ready =
         data(status).is_ok_and(|data| data.primary == member && is_primary_ready(status, data));
@@ -247,7 +253,8 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
         decision: DataDecision::Promote {
             epoch: epoch(data.epoch),
             member: copy.map(|copy| name(&copy.member)).transpose()?,
-            // The time of one copy varies by milliseconds from report to report, and the status has whole seconds.
+            // The time of one copy varies by milliseconds from report to report, and the status has
+            // whole seconds.
             after_ms: as_of.map(|time| (time.0.as_millisecond() - 1_000).max(0).cast_unsigned()),
         },
         consequence: lines.join("\n"),
@@ -255,8 +262,9 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
     })
 }
 
-/// Chooses the newest older copy of at most `time` in the primary, or in a follower that can take over. The files of a copy with the reason `Replaced` belong to
-/// another history, so only its exact time chooses it.
+/// Chooses the newest older copy of at most `time` in the primary, or in a follower that can take
+/// over. The files of a copy with the reason `Replaced` belong to another history, so only its
+/// exact time chooses it.
 pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Result<Plan, String> {
     let data = data(status)?;
     // A primary that runs is not stopped for a follower that lacks something, such as its claim.
@@ -319,7 +327,8 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
     } else {
         ""
     };
-    // A database's follower is removed and placed anew, and an excluded member gets no new follower.
+    // A database's follower is removed and placed anew, and an excluded member gets no new
+    // follower.
     let exclusion = status.excluded.iter().find(|row| row.member == member);
     let replacement = match exclusion.filter(|_| data.consistency == "Transactional") {
         Some(exclusion) => format!(
@@ -339,7 +348,8 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
 }
 
 impl Plan {
-    /// Why the chosen member will not start, once `status` shows a later epoch with another primary.
+    /// Why the chosen member will not start, once `status` shows a later epoch with another
+    /// primary.
     pub(super) fn lapse(&self, status: &FederatedWorkloadStatus) -> Option<String> {
         let (decided, member) = match &self.decision {
             DataDecision::HandOver { epoch, member }

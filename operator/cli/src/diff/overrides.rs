@@ -1,4 +1,5 @@
-//! Shows the effect of a workload's overrides on its objects in each member. It needs only the `Member` objects of the local cluster.
+//! Shows the effect of a workload's overrides on its objects in each member. It needs only the
+//! `Member` objects of the local cluster.
 
 use std::collections::BTreeMap;
 

@@ -27,10 +27,12 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// The ports of an Ingress or a Gateway.
 const WEB_PORTS: [u16; 2] = [443, 80];
 
-/// The attempts on each port before the drill. A resolver's first answer may take longer than a probe.
+/// The attempts on each port before the drill. A resolver's first answer may take longer than a
+/// probe.
 const FIRST_ATTEMPTS: usize = 3;
 
-/// The TCP ports on which clients reach the target of a route. The route's own probe decides, if there is one.
+/// The TCP ports on which clients reach the target of a route. The route's own probe decides, if
+/// there is one.
 fn ports_of(route: &TrafficRoute, manifests: &[Value]) -> Vec<u16> {
     if let Some(probe) = &route.probe {
         return u16::try_from(probe.port).into_iter().collect();
@@ -90,7 +92,8 @@ impl Probed {
 pub(super) struct Probes {
     resolver: Option<Resolver>,
     names: Mutex<Vec<Probed>>,
-    /// Whether no host is ready. A gateway or a load balancer then accepts connections that nobody answers.
+    /// Whether no host is ready. A gateway or a load balancer then accepts connections that nobody
+    /// answers.
     is_down: AtomicBool,
 }
 

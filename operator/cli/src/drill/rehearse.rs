@@ -1,4 +1,5 @@
-//! `kubectl hanse drill --rehearse`: has a follower start its newest copy beside production, and records the result.
+//! `kubectl hanse drill --rehearse`: has a follower start its newest copy beside production, and
+//! records the result.
 
 use std::{path::Path, time::Duration};
 
@@ -64,7 +65,8 @@ impl Report {
     }
 }
 
-/// The members that could take over, the best copy first. A workload without data may also be rehearsed in a host.
+/// The members that could take over, the best copy first. A workload without data may also be
+/// rehearsed in a host.
 fn candidates(status: &FederatedWorkloadStatus) -> Vec<String> {
     let Some(data) = &status.data else {
         let hosts = status.placements.iter().map(|row| row.member.clone());

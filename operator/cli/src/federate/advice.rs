@@ -1,4 +1,5 @@
-//! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
+//! All obstacles to the protection of an application, each with its remedy, and the outage and the
+//! loss to expect.
 
 use hanse_core::{
     data::ChartSettings,
@@ -34,7 +35,8 @@ const USUAL_GROUPS: [&str; 10] = [
     "route.openshift.io",
 ];
 
-/// The seconds from a power loss until the containers start elsewhere, without the patience, with the default lease of 5 s.
+/// The seconds from a power loss until the containers start elsewhere, without the patience, with
+/// the default lease of 5 s.
 const WITH_HARD_STOP: u64 = 20;
 const WITHOUT_DATA: u64 = 5;
 /// Without a hard stop, the successor also waits for the grace period of the old pods.

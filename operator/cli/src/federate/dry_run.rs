@@ -1,4 +1,5 @@
-//! Tries the pods with Hanse's containers by dry run, so that `federate` names an obstacle before anything restarts.
+//! Tries the pods with Hanse's containers by dry run, so that `federate` names an obstacle before
+//! anything restarts.
 
 use hanse_core::{
     data::{Role, Site, is_mover},
@@ -25,7 +26,8 @@ use crate::{
 /// Stands in for the key of the member, which no admission reads.
 const ANY_KEY: PublicKey = PublicKey([0; 32]);
 
-/// The obstacles that the API server names. A user who may not create pods learns that nothing was tried.
+/// The obstacles that the API server names. A user who may not create pods learns that nothing was
+/// tried.
 pub(super) async fn obstacles(
     client: &Client,
     key: &WorkloadKey,
@@ -102,7 +104,8 @@ fn pods(
     pods
 }
 
-/// The operators' image, which a policy about registries reads. A user who may not list their pods tries another name.
+/// The operators' image, which a policy about registries reads. A user who may not list their pods
+/// tries another name.
 async fn image(client: &Client) -> FenceImage {
     let which = ListParams::default().labels("hanse.dev/operator").limit(1);
     let pods = Api::<Pod>::all(client.clone());

@@ -27,7 +27,8 @@ use crate::{
     prose::clean,
 };
 
-/// The labels that name a deployment without a record of Helm. Argo CD only renders a chart, so its objects have the chart's labels.
+/// The labels that name a deployment without a record of Helm. Argo CD only renders a chart, so its
+/// objects have the chart's labels.
 const NAME_LABELS: [&str; 5] = [
     "helm.toolkit.fluxcd.io/name",
     "kustomize.toolkit.fluxcd.io/name",
@@ -62,8 +63,8 @@ pub(super) fn title(object: &Value) -> String {
     clean(&format!("{kind} '{name}'"))
 }
 
-/// `None` if no object with pods matches `asked`, or has the name of its release in a label. Only an application that `restarts`
-/// can have a database, because that needs fences.
+/// `None` if no object with pods matches `asked`, or has the name of its release in a label. Only
+/// an application that `restarts` can have a database, because that needs fences.
 pub(super) async fn application(
     client: &Client,
     namespace: &str,
@@ -246,7 +247,8 @@ fn is_node_agent(set: &Value) -> bool {
         || volumes.any(|it| it["hostPath"].is_object())
 }
 
-/// The entries of `source.exclude` that name none of the `excluded` objects, and the objects that the application needs.
+/// The entries of `source.exclude` that name none of the `excluded` objects, and the objects that
+/// the application needs.
 fn wrong_exclusions(source: &Source, excluded: &[Value], capture: &Capture) -> Vec<String> {
     let is_found = |entry: &&String| {
         excluded
@@ -263,7 +265,8 @@ fn wrong_exclusions(source: &Source, excluded: &[Value], capture: &Capture) -> V
     unknown.chain(needed).collect()
 }
 
-/// The refusal of a claim among `objects` that a workload other than `name` copies. Two workloads would fail over apart, each with its own copy.
+/// The refusal of a claim among `objects` that a workload other than `name` copies. Two workloads
+/// would fail over apart, each with its own copy.
 pub(super) async fn shared_claim(
     client: &Client,
     namespace: &str,
@@ -307,8 +310,8 @@ pub(super) async fn shared_claim(
     Ok(None)
 }
 
-/// The UIDs of the custom objects that have made pods or claims in the namespace, directly or through other objects. The search ends at a
-/// further kind that the user cannot list.
+/// The UIDs of the custom objects that have made pods or claims in the namespace, directly or
+/// through other objects. The search ends at a further kind that the user cannot list.
 async fn owners(
     client: &Client,
     namespace: &str,

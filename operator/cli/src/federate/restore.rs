@@ -1,4 +1,5 @@
-//! `kubectl hanse federate --restore`: brings a source back from its last capture, and from the copy of its data.
+//! `kubectl hanse federate --restore`: brings a source back from its last capture, and from the
+//! copy of its data.
 
 use std::time::Duration;
 
@@ -174,7 +175,8 @@ async fn ask_for_a_living_workload(
         .await
 }
 
-/// A namespace that the operator has made again lacks its administrator's consent. Only that administrator may give it.
+/// A namespace that the operator has made again lacks its administrator's consent. Only that
+/// administrator may give it.
 async fn allow_sources(client: &Client, namespace: &str) -> Result<(), Failure> {
     let api = Api::<Namespace>::all(client.clone());
     let found = federation::answer(Asked::of("get", "namespaces"), api.get(namespace)).await;

@@ -1,4 +1,5 @@
-//! `kubectl hanse federate --take-over`: makes this cluster the source of a workload that it hosts or follows.
+//! `kubectl hanse federate --take-over`: makes this cluster the source of a workload that it hosts
+//! or follows.
 
 use std::time::Duration;
 
@@ -103,7 +104,8 @@ pub(super) async fn run(
     }
 }
 
-/// The takeover restarts the pods once, and a hook of the next upgrade may need them. An application that stays unready needs that upgrade.
+/// The takeover restarts the pods once, and a hook of the next upgrade may need them. An
+/// application that stays unready needs that upgrade.
 async fn await_restart(
     client: &Client,
     namespace: &str,

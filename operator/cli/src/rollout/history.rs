@@ -17,7 +17,8 @@ use crate::{
 /// List the revisions that are kept, the newest first.
 #[derive(Debug, Args)]
 pub(super) struct History {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Output format.

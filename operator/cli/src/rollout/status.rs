@@ -1,4 +1,5 @@
-//! `kubectl hanse rollout status`: waits until a rollout has ended or needs its owner, and shows each host's part.
+//! `kubectl hanse rollout status`: waits until a rollout has ended or needs its owner, and shows
+//! each host's part.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ use crate::{
 /// A rollout may take days, and polls outlast the restarts of an API server.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// The reasons of `Stalled` with which the ledger lacks the last edit. `status.rollout` is then about the edit before it.
+/// The reasons of `Stalled` with which the ledger lacks the last edit. `status.rollout` is then
+/// about the edit before it.
 const REJECTED_EDIT: [&str; 5] = [
     "InvalidSpec",
     "Rejected",
@@ -36,7 +38,8 @@ const EXIT_CODES: &str = "Exit codes: 0 if the rollout is Settled or AwaitingApp
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(super) struct Status {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Wait while a stage is open. With --watch=false the status is printed at once.

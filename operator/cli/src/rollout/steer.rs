@@ -1,4 +1,5 @@
-//! Sends a request about a rollout, and waits until the status shows its effect. A `rollout status` that follows thus sees no earlier phase.
+//! Sends a request about a rollout, and waits until the status shows its effect. A `rollout status`
+//! that follows thus sees no earlier phase.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use crate::{
 /// The arguments of each request.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
+    /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// How long to wait for the operator's answer.

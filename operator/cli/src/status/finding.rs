@@ -8,7 +8,8 @@ use serde::Serialize;
 pub(crate) enum Safety {
     /// Everything runs, and continues to run when any one member is lost.
     Safe,
-    /// Everything runs, and one more loss would stop some of it. Or an edit or a planned move is under way.
+    /// Everything runs, and one more loss would stop some of it. Or an edit or a planned move is
+    /// under way.
     AtRisk,
     /// Something does not run, or nothing can be decided.
     Failing,

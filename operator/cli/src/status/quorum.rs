@@ -29,7 +29,8 @@ const OLD_REPORTS_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 /// With fewer, losing one voter stops all decisions.
 const VOTERS_TO_SURVIVE_A_LOSS: usize = 3;
 
-/// When its status was last written, by the clock of the API server, as `now` is: that of the operator's node may be wrong.
+/// When its status was last written, by the clock of the API server, as `now` is: that of the
+/// operator's node may be wrong.
 fn written_at(federation: &Federation) -> Option<Time> {
     let fields = federation.metadata.managed_fields.iter().flatten();
     let of_status = fields.filter(|it| it.subresource.as_deref() == Some("status"));

@@ -23,7 +23,8 @@ use super::{
 };
 use crate::prose::clean;
 
-/// The time for which an edit or a planned move may leave replicas missing: the default timeout of Helm and of `kubectl hanse promote`.
+/// The time for which an edit or a planned move may leave replicas missing: the default timeout of
+/// Helm and of `kubectl hanse promote`.
 const PROGRESS_WITHIN: SignedDuration = SignedDuration::from_mins(5);
 
 /// The whole answer of `status`.
@@ -65,7 +66,8 @@ pub(crate) struct WorkloadRow {
     /// Whether a failover would keep the data of its claims; absent without claims.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) protected: Option<bool>,
-    /// The mechanism that prevents two running copies; absent for a workload without that guarantee.
+    /// The mechanism that prevents two running copies; absent for a workload without that
+    /// guarantee.
     pub(super) fencing: Option<Fencing>,
     pub(super) epoch: Option<i64>,
     pub(super) healthy: bool,
@@ -409,8 +411,8 @@ fn is_under_way(workload: &FederatedWorkload, now: Timestamp) -> bool {
     })
 }
 
-/// The condition that says most about why a workload is not healthy; none if it is, or is deleted. A workload without conditions has
-/// not been processed yet, and counts as not healthy.
+/// The condition that says most about why a workload is not healthy; none if it is, or is deleted.
+/// A workload without conditions has not been processed yet, and counts as not healthy.
 fn explanation(conditions: &[Condition]) -> Option<Because> {
     let by_type = |type_: &str| conditions.iter().find(|condition| condition.type_ == type_);
     let is = |type_, status| by_type(type_).filter(|condition| condition.status == status);

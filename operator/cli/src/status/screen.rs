@@ -1,5 +1,5 @@
-//! The report as one screen: the verdict and its reasons, the federation, the members, and the workloads, each with the
-//! reasons why it is not healthy.
+//! The report as one screen: the verdict and its reasons, the federation, the members, and the
+//! workloads, each with the reasons why it is not healthy.
 
 use hanse_crds::{Fencing, Lease, PlacementState, Quorum, Survives};
 use k8s_openapi::jiff::Timestamp;
@@ -18,8 +18,8 @@ use crate::{
 /// Explanations are broken at this many characters.
 const WIDTH: usize = 100;
 
-/// Lines of explanation under one workload, and findings at the top. More would push the rest off the screen; all of it
-/// is in `-o yaml`.
+/// Lines of explanation under one workload, and findings at the top. More would push the rest off
+/// the screen; all of it is in `-o yaml`.
 const MOST_LINES: usize = 8;
 
 /// Hosts named in a row.
@@ -327,7 +327,8 @@ fn survival(row: &WorkloadRow) -> Cell {
     Cell::or_dash(survives.map(|survives| survives + fencing)).mood(mood)
 }
 
-/// Why a workload is not healthy: its condition, then the hosts that are not ready, or the members that were excluded.
+/// Why a workload is not healthy: its condition, then the hosts that are not ready, or the members
+/// that were excluded.
 fn reasons(row: &WorkloadRow, paint: Paint) -> String {
     let Some(because) = &row.because else {
         return String::new();
@@ -366,7 +367,8 @@ fn reasons(row: &WorkloadRow, paint: Paint) -> String {
     faint(&(reasons + &unnamed.unwrap_or_default()), paint)
 }
 
-/// An unsettled rollout: its phase and stage, then each host's revision. The hosts with a failing gate come first.
+/// An unsettled rollout: its phase and stage, then each host's revision. The hosts with a failing
+/// gate come first.
 fn rollout(row: &WorkloadRow, paint: Paint) -> String {
     let Some(rollout) = &row.rollout else {
         return String::new();

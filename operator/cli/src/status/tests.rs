@@ -226,7 +226,8 @@ fn a_leader_that_is_not_believed_and_a_missing_standby_are_risks() {
     assert_eq!(report.safety, Safety::AtRisk);
 }
 
-/// The screen of a member that hosts two guests, whose operator knows `level` and last reported `age` seconds ago.
+/// The screen of a member that hosts two guests, whose operator knows `level` and last reported
+/// `age` seconds ago.
 fn screen_of_a_host(level: i32, age: u64) -> String {
     let mut federation = testing::federation(Quorum::Healthy, &VOTERS);
     federation.status.as_mut().unwrap().reported_time =

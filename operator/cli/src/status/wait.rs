@@ -1,4 +1,5 @@
-//! `kubectl hanse status --wait`: reads the status again and again until everything that was asked for is ready.
+//! `kubectl hanse status --wait`: reads the status again and again until everything that was asked
+//! for is ready.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::{
     prose::{clean, count, first_few},
 };
 
-/// Between the starts of two polls. A poll is three lists that the API server answers from its cache.
+/// Between the starts of two polls. A poll is three lists that the API server answers from its
+/// cache.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The results of the polls so far.
@@ -36,8 +38,8 @@ impl Wait {
         self.last.as_ref()
     }
 
-    /// Polls until nothing is pending, and writes what it waits for whenever that changes. It does not stop by itself
-    /// otherwise: the caller sets the limit.
+    /// Polls until nothing is pending, and writes what it waits for whenever that changes. It does
+    /// not stop by itself otherwise: the caller sets the limit.
     pub(super) async fn until_ready(
         &mut self,
         client: &Client,
@@ -95,7 +97,8 @@ impl Wait {
     }
 }
 
-/// The reasons for which the requested objects are not ready yet. A finding that is only `AtRisk` is no such reason.
+/// The reasons for which the requested objects are not ready yet. A finding that is only `AtRisk`
+/// is no such reason.
 fn pending(report: &Report) -> Vec<String> {
     let failing = report
         .findings
@@ -106,7 +109,8 @@ fn pending(report: &Report) -> Vec<String> {
     failing.chain(unready).collect()
 }
 
-/// Why a workload that is not failing is not ready either. Good conditions may be about an earlier version of it.
+/// Why a workload that is not failing is not ready either. Good conditions may be about an earlier
+/// version of it.
 fn unready(row: &WorkloadRow) -> Option<String> {
     let WorkloadRow {
         namespace,

@@ -62,7 +62,8 @@ fn record(line: &Line, currency: &str) -> Vec<String> {
     cells.map(str::to_owned).into()
 }
 
-/// A host chooses the names of resources, and a spreadsheet would run a cell that begins like a formula.
+/// A host chooses the names of resources, and a spreadsheet would run a cell that begins like a
+/// formula.
 fn as_text(cell: &str) -> String {
     let is_formula = cell.trim_start().starts_with(['=', '+', '-', '@']);
     if is_formula {

@@ -1,4 +1,5 @@
-//! Splits a chart into a main workload and companions: one for each other namespace, and as many as its passive objects need.
+//! Splits a chart into a main workload and companions: one for each other namespace, and as many as
+//! its passive objects need.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +56,8 @@ impl Chart<'_> {
         let mut parts = self.overflow(&mut main, self.namespace);
         for (namespace, mut items) in namespaces {
             parts.extend(self.overflow(&mut items, namespace.as_deref()));
-            // Every host needs the roles and agents, wherever the replicas and Jobs of that namespace run.
+            // Every host needs the roles and agents, wherever the replicas and Jobs of that
+            // namespace run.
             let has_placed = items.iter().any(Item::is_placed);
             let (everywhere, placed): (Vec<_>, Vec<_>) = items.into_iter().partition(|it| {
                 !has_placed

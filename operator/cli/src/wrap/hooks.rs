@@ -13,7 +13,8 @@ const AFTER: u8 = 90;
 
 const HOOK: &str = "/metadata/annotations/helm.sh~1hook";
 
-/// Annotation on the pods of an upgrade hook. It changes with the chart's output, so that the Job runs again.
+/// Annotation on the pods of an upgrade hook. It changes with the chart's output, so that the Job
+/// runs again.
 const REVISION_ANNOTATION: &str = "hanse.dev/revision";
 
 fn has_event(located: &Located, events: [&str; 2]) -> bool {
@@ -73,7 +74,8 @@ fn annotate(hook: &mut Located, wave: u8, step: usize, revision: &str) -> Vec<St
     };
     // Helm deletes a hook before it makes it again.
     let mut added = vec![(ON_IMMUTABLE_ANNOTATION, "Recreate".to_owned())];
-    // A kind of an earlier wave is there in time anyway, and a claim may not be bound before its pod exists.
+    // A kind of an earlier wave is there in time anyway, and a claim may not be bound before its
+    // pod exists.
     let is_early = manifest.group_kind().is_volume()
         || (wave == BEFORE && manifest.group_kind().wave() < BEFORE);
     if !is_early {

@@ -49,7 +49,8 @@ fn has_volumes(located: &Located) -> bool {
             .any(|id| id.group_kind.kind == "PersistentVolumeClaim")
 }
 
-/// Whether `located` is a Secret that a database may have taken its password from at its first start.
+/// Whether `located` is a Secret that a database may have taken its password from at its first
+/// start.
 fn is_password(located: &Located, named: &BTreeSet<ManifestId>) -> bool {
     located.object["kind"] == "Secret"
         && ["", "Opaque", "kubernetes.io/basic-auth"].contains(&located.text("/type"))
@@ -77,7 +78,8 @@ fn selects(selector: &Value, located: &Located) -> bool {
     pairs.is_some_and(|pairs| pairs.iter().all(|(label, value)| labels[label] == *value))
 }
 
-/// Whether `located` selects or scales only pods of `stateful`, or routes to a Service of `stateful`.
+/// Whether `located` selects or scales only pods of `stateful`, or routes to a Service of
+/// `stateful`.
 fn belongs_to(stateful: &[Located], others: &[Located], located: &Located) -> bool {
     let spec = &located.object["spec"];
     let selector = match located.text("/kind") {
@@ -174,8 +176,9 @@ impl Tiers {
         Ok(tiers)
     }
 
-    /// The API server refuses to change an immutable Secret, so a password that the chart generates anew stays as it was. The same holds
-    /// for each Secret that contains such a password, as in a URL.
+    /// The API server refuses to change an immutable Secret, so a password that the chart generates
+    /// anew stays as it was. The same holds for each Secret that contains such a password, as in a
+    /// URL.
     fn share_passwords(&mut self, notes: &mut Vec<String>) {
         let named = named_by(&self.stateful);
         let secrets = self
@@ -204,7 +207,8 @@ impl Tiers {
         }
     }
 
-    /// Moves the objects that the stateful tier names. Two workloads cannot contain the same object.
+    /// Moves the objects that the stateful tier names. Two workloads cannot contain the same
+    /// object.
     fn move_named_objects(&mut self, notes: &mut Vec<String>) {
         let (needed, also_needed) = (named_by(&self.stateful), named_by(&self.stateless));
         let named: Vec<_> = self

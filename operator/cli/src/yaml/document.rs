@@ -1,4 +1,5 @@
-//! Builds values from the events of libyaml, with kubectl's rules for tags, merge keys and repeated keys.
+//! Builds values from the events of libyaml, with kubectl's rules for tags, merge keys and repeated
+//! keys.
 
 use std::{
     collections::BTreeMap,
@@ -33,14 +34,16 @@ pub(crate) struct Document {
     pub(crate) losses: Vec<(usize, String)>,
 }
 
-/// The documents of `text`, which begins at `first_line` of its file. `budget` is how many more values the file may have.
+/// The documents of `text`, which begins at `first_line` of its file. `budget` is how many more
+/// values the file may have.
 pub(super) fn parse(
     text: &str,
     first_line: usize,
     budget: &mut usize,
 ) -> Result<Vec<Document>, String> {
     let mut parser = Parser::new();
-    // Left to detect the encoding, the parser takes every first character from U+F000 on for a damaged byte order mark.
+    // Left to detect the encoding, the parser takes every first character from U+F000 on for a
+    // damaged byte order mark.
     parser.set_encoding(Encoding::Utf8);
     parser.set_input(text.trim_start_matches('\u{feff}').as_bytes());
     let mut reader = Reader {

@@ -1,4 +1,5 @@
-//! A file as kubectl takes it apart: recoded by its byte order mark, then split into JSON values or at each `---`.
+//! A file as kubectl takes it apart: recoded by its byte order mark, then split into JSON values or
+//! at each `---`.
 
 use serde_json::Value;
 

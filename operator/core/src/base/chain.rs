@@ -1,6 +1,9 @@
 //! The hash chain over every entry of the ledger.
 //!
-//! `h_i = SHA-256(h_{i-1} ‖ "hanse/entry/v1" ‖ canonical bytes of entry i)`, where `h_0` is 32 zero bytes. Hanse defines the canonical bytes, not the consensus engine: index, term, a kind byte and the payload, each with its length, so that no two entries share an encoding and a change of engine changes no hash.
+//! `h_i = SHA-256(h_{i-1} ‖ "hanse/entry/v1" ‖ canonical bytes of entry
+//! i)`, where `h_0` is 32 zero bytes. Hanse defines the canonical bytes, not the consensus engine:
+//! index, term, a kind byte and the payload, each with its length, so that no two entries share an
+//! encoding and a change of engine changes no hash.
 
 use sha2::{Digest as _, Sha256};
 

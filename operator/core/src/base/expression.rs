@@ -1,17 +1,22 @@
-//! Expressions of users, in the Common Expression Language (<https://cel.dev>), over JSON values. Pure.
+//! Expressions of users, in the Common Expression Language (<https://cel.dev>), over JSON values.
+//! Pure.
 //!
-//! An expression is checked at compile time, so that its evaluation costs at most its length times the size of its subject, whoever wrote
-//! it:
+//! An expression is checked at compile time, so that its evaluation costs at most its length times
+//! the size of its subject, whoever wrote it:
 //!
-//! - it has at most [`MAX_EXPRESSION`] characters, [`MAX_NESTING`] nested brackets and [`MAX_OPERATORS`] operators, because it is
-//!   compiled and evaluated recursively: this fits half a mebibyte of a thread's stack;
-//! - it builds strings, lists and maps from at most [`MAX_COPIES`] parts of the value, each of which may be as large as the value;
+//! - it has at most [`MAX_EXPRESSION`] characters, [`MAX_NESTING`] nested brackets and
+//!   [`MAX_OPERATORS`] operators, because it is compiled and evaluated recursively: this fits half
+//!   a mebibyte of a thread's stack;
+//! - it builds strings, lists and maps from at most [`MAX_COPIES`] parts of the value, each of
+//!   which may be as large as the value;
 //! - it uses only the variable of its subject, and the functions in [`FUNCTIONS`];
-//! - in a loop (`all`, `exists`, `exists_one`, `filter`, `map`) only the loop's own variable may be used;
-//! - a loop runs over a part of the subject, or over some of its items: the result of `map` may be larger, and a `map` of that larger
-//!   still.
+//! - in a loop (`all`, `exists`, `exists_one`, `filter`, `map`) only the loop's own variable may be
+//!   used;
+//! - a loop runs over a part of the subject, or over some of its items: the result of `map` may be
+//!   larger, and a `map` of that larger still.
 //!
-//! The ledger's state machine never compiles an expression: two builds might accept different expressions.
+//! The ledger's state machine never compiles an expression: two builds might accept different
+//! expressions.
 
 use std::{
     fmt,
@@ -72,7 +77,8 @@ const FUNCTIONS: [&str; 10] = [
     "uint",
 ];
 
-/// The functions of CEL, for all expressions: to make them takes longer than to evaluate most expressions.
+/// The functions of CEL, for all expressions: to make them takes longer than to evaluate most
+/// expressions.
 static LANGUAGE: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
 
 /// A compiled expression.
@@ -83,7 +89,8 @@ pub struct Expression {
 }
 
 impl Expression {
-    /// Compiles an expression about [`OBJECT`]. The error is a phrase that follows the expression's name.
+    /// Compiles an expression about [`OBJECT`]. The error is a phrase that follows the expression's
+    /// name.
     pub fn compile(text: &str) -> Result<Self, String> {
         Self::about(OBJECT, text)
     }
@@ -163,7 +170,8 @@ impl From<&Value> for Subject {
     }
 }
 
-/// The only variable of an expression. It borrows the value, which may be large, where a variable of a context is a copy.
+/// The only variable of an expression. It borrows the value, which may be large, where a variable
+/// of a context is a copy.
 struct Variable<'a> {
     name: &'static str,
     value: &'a dyn Val,
@@ -175,7 +183,8 @@ impl VariableResolver for Variable<'_> {
     }
 }
 
-/// A whole number is an `int` whatever its sign: expressions compare and add them to literals, which are.
+/// A whole number is an `int` whatever its sign: expressions compare and add them to literals,
+/// which are.
 fn cel_value(value: &Value) -> CelValue {
     match value {
         Value::Null => CelValue::Null,
@@ -190,7 +199,8 @@ fn cel_value(value: &Value) -> CelValue {
         Value::Object(fields) => {
             let fields = fields.iter();
             let fields = fields.map(|(name, value)| (name.clone().into(), cel_value(value)));
-            // Without an order: an expression that picks a key by its place in a loop may say something else each time.
+            // Without an order: an expression that picks a key by its place in a loop may say
+            // something else each time.
             let map = Arc::new(fields.collect());
             CelValue::Map(cel::objects::Map { map })
         }
@@ -280,7 +290,8 @@ fn check(IdedExpr { expr, .. }: &IdedExpr, names: &[&str]) -> Result<(), String>
     }
 }
 
-/// The number of values that it copies into new values. Nested constructions count where they are made.
+/// The number of values that it copies into new values. Nested constructions count where they are
+/// made.
 fn copies(IdedExpr { expr, .. }: &IdedExpr) -> usize {
     let parts: Vec<&IdedExpr> = match expr {
         Expr::Select(select) => vec![&select.operand],
@@ -314,7 +325,8 @@ fn copies(IdedExpr { expr, .. }: &IdedExpr) -> usize {
     copied + parts.into_iter().map(copies).sum::<usize>()
 }
 
-/// Whether an expression is a part of the value, or some items of one. A list of constants is as good where it is looped over once.
+/// Whether an expression is a part of the value, or some items of one. A list of constants is as
+/// good where it is looped over once.
 fn is_part(IdedExpr { expr, .. }: &IdedExpr, is_outermost: bool) -> bool {
     let is_part = |it: &IdedExpr| is_part(it, is_outermost);
     match expr {

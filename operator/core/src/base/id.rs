@@ -1,6 +1,8 @@
 //! Names, keys and numbers: the types that make an ill-formed identifier unrepresentable.
 //!
-//! Each value is validated once, in `FromStr` or on deserialisation, so later code need not validate it again. Each type serialises to JSON as a plain string or number, and can be the key of a JSON object.
+//! Each value is validated once, in `FromStr` or on deserialisation, so later code need not
+//! validate it again. Each type serialises to JSON as a plain string or number, and can be the key
+//! of a JSON object.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -127,10 +129,12 @@ macro_rules! string_id {
 }
 
 string_id!(
-    /// An organisation's name, for example `acme`. A DNS label of at most 40 characters without `--`.
+    /// An organisation's name, for example `acme`. A DNS label of at most 40 characters without
+    /// `--`.
     ///
-    /// A guest's namespace is `<owner>--<namespace>`: with a shorter rule owner `a` could choose the namespace `b--c` and
-    /// land in the one of owner `a--b`. With this one the first `--` always ends the owner, also where a long name is cut.
+    /// A guest's namespace is `<owner>--<namespace>`: with a shorter rule owner `a` could choose
+    /// the namespace `b--c` and land in the one of owner `a--b`. With this one the first `--`
+    /// always ends the owner, also where a long name is cut.
     OwnerName,
     "owner",
     |value| value.len() <= 40 && !value.contains("--") && is_dns_label(value),
@@ -233,8 +237,9 @@ byte_id!(
 );
 
 impl PublicKey {
-    /// Whether `signature` over `message` was made by this key. Uses strict verification, which also refuses
-    /// small-order keys and malleable signatures, so that every replica gives the same answer.
+    /// Whether `signature` over `message` was made by this key. Uses strict verification, which
+    /// also refuses small-order keys and malleable signatures, so that every replica gives the same
+    /// answer.
     #[must_use]
     pub fn verifies(&self, message: &[u8], signature: &Signature) -> bool {
         VerifyingKey::from_bytes(&self.0).is_ok_and(|key| {
@@ -243,7 +248,8 @@ impl PublicKey {
         })
     }
 
-    /// The first eight hexadecimal digits: enough for a person to tell keys apart in a log line, never for a decision.
+    /// The first eight hexadecimal digits: enough for a person to tell keys apart in a log line,
+    /// never for a decision.
     #[must_use]
     pub fn short(&self) -> String {
         hex::encode(&self.0[..4])
@@ -315,15 +321,18 @@ macro_rules! number_id {
 }
 
 number_id!(
-    /// A fencing token: the log index of the entry that granted a lease or decided a placement. Only grows.
+    /// A fencing token: the log index of the entry that granted a lease or decided a placement.
+    /// Only grows.
     Epoch
 );
 number_id!(
-    /// The log index of the entry that last changed a row. 0 means "does not exist yet". Only grows.
+    /// The log index of the entry that last changed a row. 0 means "does not exist yet". Only
+    /// grows.
     Generation
 );
 number_id!(
-    /// A voter in the Raft group: the log index of the entry that allocated it, so it is never used twice.
+    /// A voter in the Raft group: the log index of the entry that allocated it, so it is never used
+    /// twice.
     NodeId
 );
 
@@ -346,9 +355,9 @@ impl WorkloadKey {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// A short stable id of this workload: the first 16 hexadecimal digits of the SHA-256 of its text. Fits where the text
-    /// does not, such as a label's value. With 100,000 workloads two share one with a probability below one in a billion;
-    /// so it selects, and the text decides.
+    /// A short stable id of this workload: the first 16 hexadecimal digits of the SHA-256 of its
+    /// text. Fits where the text does not, such as a label's value. With 100,000 workloads two
+    /// share one with a probability below one in a billion; so it selects, and the text decides.
     #[must_use]
     pub fn id(&self) -> String {
         hex::encode(&Sha256::digest(self.to_string())[..8])

@@ -1,7 +1,8 @@
 //! A compact form of JSON for values that stay in memory.
 //!
-//! Every voter holds the manifests of all workloads. In [`Value`] every map takes 640 bytes, so a typical manifest takes more than 20 times
-//! its text, and a crafted manifest 90 times. Here the factors are 6 and 16. The compact form is immutable: convert it to a [`Value`] to edit it.
+//! Every voter holds the manifests of all workloads. In [`Value`] every map takes 640 bytes, so a
+//! typical manifest takes more than 20 times its text, and a crafted manifest 90 times. Here the
+//! factors are 6 and 16. The compact form is immutable: convert it to a [`Value`] to edit it.
 
 use std::{collections::BTreeMap, fmt, ops::Index};
 

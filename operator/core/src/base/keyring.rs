@@ -1,6 +1,7 @@
 //! The keys of one member, and the proofs that lead from each key to the next.
 //!
-//! A member keeps its former keys. They open older ciphertext, and a ledger that was restored from a backup may know only them.
+//! A member keeps its former keys. They open older ciphertext, and a ledger that was restored from
+//! a backup may know only them.
 
 use std::sync::Arc;
 
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{PrivateKey, PublicKey, Signature};
 
-/// The most rotations that travel with a signature or a TLS handshake. A peer that has missed more does not recognize the member.
+/// The most rotations that travel with a signature or a TLS handshake. A peer that has missed more
+/// does not recognize the member.
 pub const MAX_LINKS: usize = 8;
 
 /// A former key's signature of its successor.

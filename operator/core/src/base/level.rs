@@ -1,18 +1,22 @@
-//! The version of the ledger's rules that all voters know, so that older and newer builds apply every entry alike.
+//! The version of the ledger's rules that all voters know, so that older and newer builds apply
+//! every entry alike.
 //!
-//! Owners upgrade when they like, and the replicas of a ledger stay equal only if they all give every command the same result.
-//! So a command that older builds cannot read, and a rule that they do not have, belong to a [`Level`], and are refused until
-//! the federation has it. Rules:
+//! Owners upgrade when they like, and the replicas of a ledger stay equal only if they all give
+//! every command the same result. So a command that older builds cannot read, and a rule that they
+//! do not have, belong to a [`Level`], and are refused until the federation has it. Rules:
 //!
 //! - Every operator reports the newest level it knows, with `Describe` and with `Volunteer`.
-//! - The leader proposes `RaiseLevel` some time after all voters know a newer level ([`next_level`](crate::quorum::next_level)): until then an upgrade can be rolled back. A level never goes down.
-//! - A command of a higher level than the federation's is refused as unreadable: it changes nothing, not even its issuer's sequence number
+//! - The leader proposes `RaiseLevel` some time after all voters know a newer level
+//!   ([`next_level`](crate::quorum::next_level)): until then an upgrade can be rolled back. A level
+//!   never goes down.
+//! - A command of a higher level than the federation's is refused as unreadable: it changes
+//!   nothing, not even its issuer's sequence number
 //!   ([`Command::level`](crate::command::Command::level)).
-//! - A replica that meets a higher level than its build knows stops before it applies another entry, and a member that knows
-//!   less than the federation's level gets no vote.
+//! - A replica that meets a higher level than its build knows stops before it applies another
+//!   entry, and a member that knows less than the federation's level gets no vote.
 //!
-//! A field added to a row of the state is left out of its encoding while it has its default value, so that a newer build
-//! writes the same bytes until a feature of the newer level is used.
+//! A field added to a row of the state is left out of its encoding while it has its default value,
+//! so that a newer build writes the same bytes until a feature of the newer level is used.
 
 use std::fmt;
 
@@ -47,7 +51,8 @@ impl Level {
     /// A Job may run in parts.
     pub const PARTS: Self = Self(2);
 
-    /// Members have prices. Workloads have preferences, a maximum price, a CEL requirement, a priority and a timetable.
+    /// Members have prices. Workloads have preferences, a maximum price, a CEL requirement, a
+    /// priority and a timetable.
     pub const CHOICES: Self = Self(2);
 
     /// A member that is cut off may stop workloads that are not `Single`.
@@ -56,7 +61,8 @@ impl Level {
     /// A workload may ask for members that have its objects ready.
     pub const STANDBYS: Self = Self(2);
 
-    /// The last decisions about each workload, and the last losses of members, are part of the state.
+    /// The last decisions about each workload, and the last losses of members, are part of the
+    /// state.
     pub const HISTORY: Self = Self(2);
 
     /// Replicas can read [`Command::Try`](crate::command::Command::Try), and refuse it.
@@ -98,14 +104,16 @@ impl Level {
     pub const EDITIONS: Self = Self(3);
     /// A workload's name may have more than 63 characters between its dots.
     pub const LONG_NAMES: Self = Self(3);
-    /// A removal says whether its workload was deleted, and its host may still report completed tasks.
+    /// A removal says whether its workload was deleted, and its host may still report completed
+    /// tasks.
     pub const DELETIONS: Self = Self(3);
 
-    /// Owners need not trust one another: voters certify leaders, snapshots and deletions, owners vote on owners, members rotate their
-    /// keys, and Secrets are sealed.
+    /// Owners need not trust one another: voters certify leaders, snapshots and deletions, owners
+    /// vote on owners, members rotate their keys, and Secrets are sealed.
     pub const TRUST: Self = Self(3);
 
-    /// Workloads have host names, members publish their DNS zones and gateways, and grants may include the gateway.
+    /// Workloads have host names, members publish their DNS zones and gateways, and grants may
+    /// include the gateway.
     pub const TRAFFIC: Self = Self(3);
 
     /// A fence may kill at the end of the lease, and the successor then waits for less.
@@ -117,7 +125,8 @@ impl Level {
     /// Hosts answer requests for the pods, Events and logs of a workload.
     pub const INSPECTIONS: Self = Self(3);
 
-    /// Owners decide about data by commands, no copy is removed while its primary is down, and a deleted workload's source is remembered.
+    /// Owners decide about data by commands, no copy is removed while its primary is down, and a
+    /// deleted workload's source is remembered.
     pub const SAFE_DATA: Self = Self(4);
 
     /// An edit reaches the hosts in stages, and an owner may restart pods.
@@ -129,11 +138,12 @@ impl Level {
     /// A host name may lead to an `HTTPRoute`.
     pub(crate) const SHARED_GATEWAYS: Self = Self(4);
 
-    /// The second edition: custom kinds of jobs are known, jobs wait in a queue and may be preempted with their data, and grants name a
-    /// queue of Kueue.
+    /// The second edition: custom kinds of jobs are known, jobs wait in a queue and may be
+    /// preempted with their data, and grants name a queue of Kueue.
     pub(crate) const JOBS: Self = Self(4);
 
-    /// Owners vote on rules, third parties attest members, teams have quotas, and hosts report usage.
+    /// Owners vote on rules, third parties attest members, teams have quotas, and hosts report
+    /// usage.
     pub const STANDARDS: Self = Self(4);
 
     /// A primary may rewind to an older copy in its own store.
@@ -142,19 +152,23 @@ impl Level {
     /// A drill ends with its return, and the ledger keeps its result.
     pub const DRILL_RESULTS: Self = Self(5);
 
-    /// The host of a `Single` may outlast its lease, on the terms of a [`Tenure`](crate::tenure::Tenure).
+    /// The host of a `Single` may outlast its lease, on the terms of a
+    /// [`Tenure`](crate::tenure::Tenure).
     pub const TENURES: Self = Self(5);
 
     /// The ledger remembers the former copies of data, and their owner may have them erased.
     pub const FORMER_COPIES: Self = Self(5);
 
-    /// The third edition: a `Single` runs several pods, its volumes may be on several nodes, and the pods of a source may have fences.
+    /// The third edition: a `Single` runs several pods, its volumes may be on several nodes, and
+    /// the pods of a source may have fences.
     pub const WHOLE_RELEASES: Self = Self(5);
 
-    /// An invitation may be for a witness alone, and a rescue file admits a cluster only while no cluster of its owner has a lease.
+    /// An invitation may be for a witness alone, and a rescue file admits a cluster only while no
+    /// cluster of its owner has a lease.
     pub const NARROW_INVITATIONS: Self = Self(5);
 
-    /// An owner may open a shell or a tunnel in a host, rehearse a failover in a follower, and move the source of a workload.
+    /// An owner may open a shell or a tunnel in a host, rehearse a failover in a follower, and move
+    /// the source of a workload.
     pub const SESSIONS: Self = Self(5);
 
     /// A quota counts `CronJob`s and databases, and refuses the pods that it cannot count.
@@ -163,8 +177,9 @@ impl Level {
     /// A host whose cluster assigns users runs its fences and movers without root.
     pub(crate) const ASSIGNED_USERS: Self = Self(5);
 
-    /// The copies of a source outlive its deletion, its owner may restore it, and the ledger notes the age of its captured objects. The
-    /// fourth edition also copies the claims that a `StatefulSet` has kept after scaling down.
+    /// The copies of a source outlive its deletion, its owner may restore it, and the ledger notes
+    /// the age of its captured objects. The fourth edition also copies the claims that a
+    /// `StatefulSet` has kept after scaling down.
     pub const KEPT_COPIES: Self = Self(6);
 
     /// The newest that this build knows.

@@ -1,7 +1,7 @@
 //! Faults that can be switched on in this code, to show that the simulator finds them.
 //!
-//! Only a build with the feature `mutations` has the switch; in all others [`is_on`] is false at compile time. No build
-//! that is shipped has the feature.
+//! Only a build with the feature `mutations` has the switch; in all others [`is_on`] is false at
+//! compile time. No build that is shipped has the feature.
 
 use std::any::Any;
 
@@ -58,7 +58,8 @@ pub enum Mutation {
     CheckRetired,
     /// A host switches its revision only if most voters certify the switch.
     CheckRevision,
-    /// A follower replaces a lost primary only with the highest position of the whole synchronous set.
+    /// A follower replaces a lost primary only with the highest position of the whole synchronous
+    /// set.
     CheckSeal,
     /// A follower starts only when its promises to the former primary have run out.
     KeepPromise,

@@ -1,6 +1,7 @@
 //! A table with one value for each workload and host, readable from both sides.
 //!
-//! It is persistent: clones share their unchanged nodes, and comparing two versions costs only as much as their difference.
+//! It is persistent: clones share their unchanged nodes, and comparing two versions costs only as
+//! much as their difference.
 
 use imbl::{OrdMap, OrdSet, ordmap::DiffItem};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -127,13 +128,15 @@ impl<V: Clone> PerHost<V> {
 }
 
 impl<V: PartialEq> PerHost<V> {
-    /// The workloads with other values than in `older`. Costs only the difference, if this table derives from `older`.
+    /// The workloads with other values than in `older`. Costs only the difference, if this table
+    /// derives from `older`.
     pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a WorkloadKey> {
         changed_keys(&older.rows, &self.rows)
     }
 }
 
-/// The keys whose values differ between two versions of a map. Costs only the difference, if one version derives from the other.
+/// The keys whose values differ between two versions of a map. Costs only the difference, if one
+/// version derives from the other.
 pub fn changed_keys<'a, K: Ord, V: PartialEq>(
     older: &'a OrdMap<K, V>,
     newer: &'a OrdMap<K, V>,

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-/// Deserializes a value. An unknown field is an error: ignoring it would execute something other than the request.
+/// Deserializes a value. An unknown field is an error: ignoring it would execute something other
+/// than the request.
 pub fn read<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
     let mut unknown = None;
     let value = serde_ignored::deserialize(from, |path| {

@@ -1,7 +1,8 @@
 //! The timings that all members share: how long a lease lasts, and how often it is renewed.
 //!
-//! They are part of the federation's state: the founder chooses them, and a command changes them. The timeouts that must fit into a lease
-//! are derived here, so that they follow every change of the lease.
+//! They are part of the federation's state: the founder chooses them, and a command changes them.
+//! The timeouts that must fit into a lease are derived here, so that they follow every change of
+//! the lease.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 pub struct Timings {
     /// How long a member may be silent before it is lost, in milliseconds: 300 to 3,600,000.
     pub lease_ms: u64,
-    /// How often a member renews its lease, in milliseconds: at least 50, at most a third of the lease.
+    /// How often a member renews its lease, in milliseconds: at least 50, at most a third of the
+    /// lease.
     pub heartbeat_ms: u64,
 }
 
@@ -26,8 +28,8 @@ const LONGEST_LEASE_MS: u64 = 3_600_000;
 /// The shortest heartbeat: a round trip between regions takes as long.
 const SHORTEST_HEARTBEAT_MS: u64 = 50;
 
-/// Derived timeouts are capped at their values for the default lease. Raft uses the same connections, and a lease of minutes must not make
-/// voters wait minutes for a dead connection.
+/// Derived timeouts are capped at their values for the default lease. Raft uses the same
+/// connections, and a lease of minutes must not make voters wait minutes for a dead connection.
 const MOST_TO_ANSWER: Duration = Duration::from_secs(2);
 const MOST_IDLE: Duration = Duration::from_secs(1);
 const MOST_TO_DIAL: Duration = Duration::from_secs(3);
@@ -100,8 +102,8 @@ impl Timings {
         Duration::from_millis(self.heartbeat_ms)
     }
 
-    /// How long a voter may take to answer, over a relay and during an election: two fifths of the lease and at most 2 s, so that a
-    /// member whose voter is gone has time to try another one.
+    /// How long a voter may take to answer, over a relay and during an election: two fifths of the
+    /// lease and at most 2 s, so that a member whose voter is gone has time to try another one.
     #[must_use]
     pub fn answer_within(self) -> Duration {
         (self.lease() * 2 / 5).min(MOST_TO_ANSWER)
@@ -119,8 +121,8 @@ impl Timings {
         (self.lease() / 25).min(MOST_TO_RETRY)
     }
 
-    /// How often a leader looks at the deadlines even when nothing happens: a twentieth of the lease and at most 250 ms, by which a loss is
-    /// noticed late at most.
+    /// How often a leader looks at the deadlines even when nothing happens: a twentieth of the
+    /// lease and at most 250 ms, by which a loss is noticed late at most.
     #[must_use]
     pub fn look_every(self) -> Duration {
         (self.lease() / 20).min(MOST_TO_LOOK)
@@ -132,15 +134,16 @@ impl Timings {
         (self.lease() * 3 / 5).min(MOST_TO_DIAL)
     }
 
-    /// How long the API server of a live member may be down before other members surge for it: sixty leases, five minutes by default. Its
-    /// pods keep running meanwhile, and an upgraded API server is back by then.
+    /// How long the API server of a live member may be down before other members surge for it:
+    /// sixty leases, five minutes by default. Its pods keep running meanwhile, and an upgraded API
+    /// server is back by then.
     #[must_use]
     pub fn control_plane_grace(self) -> Duration {
         self.lease() * 60
     }
 
-    /// How long a member waits for the acknowledgement of a heartbeat before it looks for another voter: two and a half
-    /// heartbeats, so that one lost message is no reason to leave.
+    /// How long a member waits for the acknowledgement of a heartbeat before it looks for another
+    /// voter: two and a half heartbeats, so that one lost message is no reason to leave.
     #[must_use]
     pub fn acknowledged_within(self) -> Duration {
         self.heartbeat() * 5 / 2

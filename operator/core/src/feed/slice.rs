@@ -1,10 +1,12 @@
 //! The part of the federation's state that one member receives, and how it is kept up to date.
 //!
-//! A member sees its own placements and removals, its owner's workloads with their status, the list of members and the state of the ledger.
-//! It sees nothing of other owners' workloads elsewhere. The leader keeps the slices of all members ([`Slices`]), and sends each member its
-//! slice, whole on attach and then as differences ([`Difference`], [`Slice::update`]).
+//! A member sees its own placements and removals, its owner's workloads with their status, the list
+//! of members and the state of the ledger. It sees nothing of other owners' workloads elsewhere.
+//! The leader keeps the slices of all members ([`Slices`]), and sends each member its slice, whole
+//! on attach and then as differences ([`Difference`], [`Slice::update`]).
 //!
-//! A slice is a view, not an order: a host deletes no object because a placement is missing from its slice. Only a row of `removals` makes it delete objects.
+//! A slice is a view, not an order: a host deletes no object because a placement is missing from
+//! its slice. Only a row of `removals` makes it delete objects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -129,7 +131,8 @@ pub struct FederationView {
     /// The voters that do not vote: their leases are lost, or their ledgers answer nothing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub silent_voters: BTreeSet<MemberName>,
-    /// The ledger's height when the leader last simulated the loss of every failure domain; 0 if it has not yet.
+    /// The ledger's height when the leader last simulated the loss of every failure domain; 0 if it
+    /// has not yet.
     #[serde(default)]
     pub drilled: u64,
     /// The open motions of owners.
@@ -182,8 +185,8 @@ pub struct MemberView {
     pub gateway: Option<Gateway>,
 }
 
-/// The leader's soft state about one member. It is not in the ledger, and thousands of members may fall silent at once, so it is sent apart
-/// from the members' rows.
+/// The leader's soft state about one member. It is not in the ledger, and thousands of members may
+/// fall silent at once, so it is sent apart from the members' rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Heard {
@@ -240,7 +243,8 @@ pub struct AssignedPlacement {
 }
 
 impl AssignedPlacement {
-    /// The terms on which this host runs a `Single`, with the entry that last changed them or the placement. `None` in a standby.
+    /// The terms on which this host runs a `Single`, with the entry that last changed them or the
+    /// placement. `None` in a standby.
     #[must_use]
     pub fn terms(&self) -> Option<(Epoch, &Terms)> {
         let tenure = &self
@@ -369,7 +373,8 @@ impl Slice {
         own.as_ref().or_else(shared)
     }
 
-    /// The largest failure domain whose loss `workload` survives, and the obstacle to a larger one. `None` before the first plan.
+    /// The largest failure domain whose loss `workload` survives, and the obstacle to a larger one.
+    /// `None` before the first plan.
     #[must_use]
     pub fn survival_of<'a>(
         &'a self,

@@ -1,7 +1,9 @@
-//! Certificates: the signatures of a majority of the voters, checked against the voters that the verifier already trusts.
+//! Certificates: the signatures of a majority of the voters, checked against the voters that the
+//! verifier already trusts.
 //!
-//! Voters change. Before each change, a majority of the old voters signs a [`Handover`] to the new voters. The ledger keeps the last handovers,
-//! and a [`Certificate`] carries them, so a verifier that was away can follow them from its own [`Roster`].
+//! Voters change. Before each change, a majority of the old voters signs a [`Handover`] to the new
+//! voters. The ledger keeps the last handovers, and a [`Certificate`] carries them, so a verifier
+//! that was away can follow them from its own [`Roster`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +14,8 @@ use crate::{
     keyring::{Keyring, Link, MAX_LINKS, lineage},
 };
 
-/// The most voters: with more, a commit waits longer and survives nothing that 7 on different owners would not.
+/// The most voters: with more, a commit waits longer and survives nothing that 7 on different
+/// owners would not.
 pub const MAX_VOTERS: usize = 7;
 
 /// The most handovers that the ledger keeps and that a verifier follows.
@@ -123,7 +126,8 @@ pub struct Certificate {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Roster {
     federation: FederationId,
-    /// The log index of a replica's committed configuration. `None` for a member, which knows keys and no seats.
+    /// The log index of a replica's committed configuration. `None` for a member, which knows keys
+    /// and no seats.
     configured: Option<u64>,
     sets: Vec<Voters>,
 }

@@ -34,11 +34,13 @@ pub use self::{
 };
 pub use crate::description::{Attributes, Scheduling};
 
-/// The largest command, in bytes of its body. A voter refuses larger ones before they reach the log.
+/// The largest command, in bytes of its body. A voter refuses larger ones before they reach the
+/// log.
 pub const MAX_COMMAND_BYTES: usize = 1024 * 1024;
 
-/// The numbering a command belongs to. A member that leads issues commands in two roles at once, over two ways to the
-/// log; each role has its own numbers, so that neither has to wait for the other.
+/// The numbering a command belongs to. A member that leads issues commands in two roles at once,
+/// over two ways to the log; each role has its own numbers, so that neither has to wait for the
+/// other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Lane {
@@ -72,8 +74,9 @@ pub struct Failure {
 
 /// One row of a plan: a member's share of a workload from this entry on.
 ///
-/// The row carries the generations it was decided on. It is applied only while they are current; otherwise it is skipped
-/// and the planner decides again, so that a plan never overwrites a change it has not seen.
+/// The row carries the generations it was decided on. It is applied only while they are current;
+/// otherwise it is skipped and the planner decides again, so that a plan never overwrites a change
+/// it has not seen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementChange {
@@ -99,8 +102,9 @@ pub struct PlacementChange {
 
 /// A command to the ledger. The variants are in the order of a federation's life.
 ///
-/// The encoding is JSON with the variant's name as the key. Variants and fields may be added, each with the [`Level`] that allows it, and
-/// are never renamed. A reader refuses unknown variants and fields.
+/// The encoding is JSON with the variant's name as the key. Variants and fields may be added, each
+/// with the [`Level`] that allows it, and are never renamed. A reader refuses unknown variants and
+/// fields.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Command {
@@ -117,7 +121,8 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Level::is_first")]
         level: Level,
     },
-    /// A member invites one newcomer of `owner`. The holder of the private half of `invitation` may use it, once.
+    /// A member invites one newcomer of `owner`. The holder of the private half of `invitation` may
+    /// use it, once.
     Invite {
         /// The public half of its key.
         invitation: PublicKey,
@@ -145,7 +150,8 @@ pub enum Command {
         /// The proof that it holds the invitation.
         proof: Signature,
     },
-    /// A newcomer enters as a witness: for good, it only votes. The fields are those of [`Self::Admit`].
+    /// A newcomer enters as a witness: for good, it only votes. The fields are those of
+    /// [`Self::Admit`].
     AdmitWitness {
         /// Which invitation it uses.
         invitation: PublicKey,
@@ -159,7 +165,8 @@ pub enum Command {
         /// Which member.
         member: MemberName,
     },
-    /// The issuer's owner describes it, and its operator reports its own version and the newest level it knows.
+    /// The issuer's owner describes it, and its operator reports its own version and the newest
+    /// level it knows.
     Describe {
         /// The description.
         attributes: Attributes,
@@ -173,7 +180,8 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "is_default")]
         memory: u64,
     },
-    /// The issuer offers to vote, reachable at `address` (`HOST:PORT`). The log index becomes its node id.
+    /// The issuer offers to vote, reachable at `address` (`HOST:PORT`). The log index becomes its
+    /// node id.
     Volunteer {
         /// `HOST:PORT`.
         address: String,
@@ -224,43 +232,48 @@ pub enum Command {
     RemoveWorkload {
         /// Which workload.
         key: WorkloadKey,
-        /// The newest generation of it that the issuer has seen; 0 for none. A workload that was put later under the same
-        /// name is not meant.
+        /// The newest generation of it that the issuer has seen; 0 for none. A workload that was
+        /// put later under the same name is not meant.
         #[serde(default)]
         seen: Generation,
         /// Whether its objects stay in the hosts, no longer managed.
         #[serde(default)]
         orphan: bool,
     },
-    /// The issuer, a host, has removed every object of this placement, which was taken away at `epoch`.
+    /// The issuer, a host, has removed every object of this placement, which was taken away at
+    /// `epoch`.
     ConfirmRemoval {
         /// Which workload.
         workload: WorkloadKey,
         /// The epoch of the pending removal.
         epoch: Epoch,
     },
-    /// The issuer, the host of a `Single`, counts on no earlier terms than those of `epoch`, and neither do its fences.
+    /// The issuer, the host of a `Single`, counts on no earlier terms than those of `epoch`, and
+    /// neither do its fences.
     ConfirmTerms {
         /// Which workload.
         workload: WorkloadKey,
         /// The epoch of the tenure's terms.
         epoch: Epoch,
     },
-    /// Each pod in the issuer, the source of a workload, has a fence with a hard stop, and no pod without that fence can start there.
+    /// Each pod in the issuer, the source of a workload, has a fence with a hard stop, and no pod
+    /// without that fence can start there.
     ConfirmFences {
         /// Which workload.
         workload: WorkloadKey,
         /// The version of the workload whose pods the issuer has checked.
         generation: Generation,
     },
-    /// The issuer's owner has a member of another owner delete the claims that a deleted workload left there.
+    /// The issuer's owner has a member of another owner delete the claims that a deleted workload
+    /// left there.
     EraseCopy {
         /// Which workload.
         workload: WorkloadKey,
         /// The member with the claims.
         member: MemberName,
     },
-    /// The issuer, a host, has objects of this workload without a placement: after a recovery, the ledger may lack that decision.
+    /// The issuer, a host, has objects of this workload without a placement: after a recovery, the
+    /// ledger may lack that decision.
     Stray {
         /// Which workload.
         workload: WorkloadKey,
@@ -272,7 +285,8 @@ pub enum Command {
         /// The objects, each with the digest of the manifest that it was applied from.
         objects: BTreeMap<ManifestId, Digest>,
     },
-    /// The issuer, a host, saw that these objects have failed, and their own rules do not try them again.
+    /// The issuer, a host, saw that these objects have failed, and their own rules do not try them
+    /// again.
     Fail {
         /// Which workload.
         workload: WorkloadKey,
@@ -286,7 +300,8 @@ pub enum Command {
         /// The decision.
         decision: DataDecision,
     },
-    /// The issuer, a host of a database with `data.commit: Quorum`, has done the duty that its orders name.
+    /// The issuer, a host of a database with `data.commit: Quorum`, has done the duty that its
+    /// orders name.
     Attest {
         /// Which workload.
         workload: WorkloadKey,
@@ -311,7 +326,8 @@ pub enum Command {
         /// The request.
         request: Steering,
     },
-    /// The issuer's owner asks hosts for a dry run of this workload ([`crate::trial`]). The ledger refuses the command.
+    /// The issuer's owner asks hosts for a dry run of this workload ([`crate::trial`]). The ledger
+    /// refuses the command.
     Try {
         /// Which workload.
         key: WorkloadKey,
@@ -371,14 +387,16 @@ pub enum Command {
         /// The limits of each namespace, in thousandths.
         quotas: BTreeMap<Namespace, Amounts>,
     },
-    /// The issuer, a host, reports the running totals of its guests. A repetition counts nothing twice.
+    /// The issuer, a host, reports the running totals of its guests. A repetition counts nothing
+    /// twice.
     ReportUsage {
         /// The present month or the month before.
         month: Month,
         /// The totals since the start of that month.
         totals: Totals,
     },
-    /// The leader: most voters' clocks show this time. Only a tick lets attestations and months of usage expire.
+    /// The leader: most voters' clocks show this time. Only a tick lets attestations and months of
+    /// usage expire.
     Tick {
         /// Milliseconds since 1970.
         time_ms: u64,
@@ -390,12 +408,14 @@ pub enum Command {
         /// Their consent.
         handover: Handover,
     },
-    /// The leader: from now on commands and rules of this level may be used. Refused unless all voters know it.
+    /// The leader: from now on commands and rules of this level may be used. Refused unless all
+    /// voters know it.
     RaiseLevel {
         /// Higher than the one before.
         to: Level,
     },
-    /// The leader: no lease granted before the timings were set at `since` runs any more. Ignored if they were set again.
+    /// The leader: no lease granted before the timings were set at `since` runs any more. Ignored
+    /// if they were set again.
     SettleTimings {
         /// The index of the entry that set the timings.
         since: Epoch,
@@ -410,8 +430,8 @@ pub enum Command {
         /// Members, each with the epoch of the lease that is meant.
         leases: BTreeSet<(MemberName, Epoch)>,
     },
-    /// The leader: enough time has passed since these leases ended that a member that follows the protocol has stopped its
-    /// `Single` workloads.
+    /// The leader: enough time has passed since these leases ended that a member that follows the
+    /// protocol has stopped its `Single` workloads.
     Fence {
         /// Members, each with the epoch of the lease that is meant.
         leases: BTreeSet<(MemberName, Epoch)>,
@@ -421,7 +441,8 @@ pub enum Command {
         /// Members, each with the epoch of the lease that is meant.
         leases: BTreeSet<(MemberName, Epoch)>,
     },
-    /// The leader: the lost hosts of these workloads have had their patience, or also the time to stop.
+    /// The leader: the lost hosts of these workloads have had their patience, or also the time to
+    /// stop.
     Lapse {
         /// Workloads, each with the entry that ended the lease of its host.
         tenures: BTreeSet<(WorkloadKey, Epoch, Lapse)>,
@@ -599,7 +620,8 @@ pub fn tick_message(federation: &FederationId, time_ms: u64) -> Vec<u8> {
     .concat()
 }
 
-/// The message that an invitation's private key signs: the newcomer's key, name and owner, and the federation.
+/// The message that an invitation's private key signs: the newcomer's key, name and owner, and the
+/// federation.
 #[must_use]
 pub fn admission_message(federation: &FederationId, newcomer: &Newcomer) -> Vec<u8> {
     let mut message = b"hanse/admission/v1\0".to_vec();

@@ -1,9 +1,11 @@
 //! A hash of the ledger's whole state, by which replicas are compared.
 //!
-//! Two replicas with the same chain head applied the same commands. Only their states show whether the results are equal, and these are too
-//! large to send. The fingerprint is the XOR of the hashes of all rows, so an update costs only the changed rows.
+//! Two replicas with the same chain head applied the same commands. Only their states show whether
+//! the results are equal, and these are too large to send. The fingerprint is the XOR of the hashes
+//! of all rows, so an update costs only the changed rows.
 //!
-//! It detects faults, not attacks: an attacker who chooses many rows can find two states with the same fingerprint.
+//! It detects faults, not attacks: an attacker who chooses many rows can find two states with the
+//! same fingerprint.
 
 use std::sync::Arc;
 
@@ -128,7 +130,8 @@ pub enum Comparison {
     Differs,
 }
 
-/// Compares a voter's fingerprint with the answers of other voters. `voters` counts all voters, this voter included.
+/// Compares a voter's fingerprint with the answers of other voters. `voters` counts all voters,
+/// this voter included.
 #[must_use]
 pub fn compare(own: Digest, others: &[Digest], voters: usize) -> Comparison {
     let count = |of: &Digest| others.iter().filter(|other| *other == of).count();

@@ -5,7 +5,8 @@
 //!                                                      certified      + local pods and endpoints
 //! ```
 //!
-//! The members that host workloads of one [`Tenant`] and have a [`Gateway`] forward TCP connections to that tenant's Services.
+//! The members that host workloads of one [`Tenant`] and have a [`Gateway`] forward TCP connections
+//! to that tenant's Services.
 
 mod balance;
 mod callers;

@@ -1,4 +1,5 @@
-//! The motions on which owners vote. Each owner with a voter has one vote, however many clusters it has.
+//! The motions on which owners vote. Each owner with a voter has one vote, however many clusters it
+//! has.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -21,7 +22,8 @@ pub struct Motion {
 pub enum Action {
     /// Revoke all members of the owner.
     Expel,
-    /// Revoke all members of an owner that lost its keys, and let this member invite its next cluster.
+    /// Revoke all members of an owner that lost its keys, and let this member invite its next
+    /// cluster.
     Readmit(MemberName),
     /// Let a new owner vote, and host Secrets that name no owners.
     Endorse,

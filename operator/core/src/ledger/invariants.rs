@@ -1,7 +1,8 @@
 //! The invariants of the ledger's state after every entry, and of every step between two states.
 //!
-//! The rules of [`crate::state`] decide how an entry changes the state. This module states the properties of any result, independently of
-//! these rules. The simulator checks them after every step of every replica.
+//! The rules of [`crate::state`] decide how an entry changes the state. This module states the
+//! properties of any result, independently of these rules. The simulator checks them after every
+//! step of every replica.
 
 use std::fmt;
 
@@ -101,8 +102,8 @@ fn check_primary(key: &WorkloadKey, workload: &Workload, host: &MemberName) -> C
     })
 }
 
-/// Checks that no other copy of a newly placed `Single` may still run: each pending removal has certainly ended with its lease, or belongs
-/// to an earlier workload of that name.
+/// Checks that no other copy of a newly placed `Single` may still run: each pending removal has
+/// certainly ended with its lease, or belongs to an earlier workload of that name.
 fn nothing_runs_elsewhere(
     state: &State,
     (key, workload): (&WorkloadKey, &Workload),
@@ -119,7 +120,8 @@ fn nothing_runs_elsewhere(
     })
 }
 
-/// A removed workload is kept for as long as a host that can still confirm has not, or may still run a `Single` copy, and no longer.
+/// A removed workload is kept for as long as a host that can still confirm has not, or may still
+/// run a `Single` copy, and no longer.
 fn removed_workloads_wait_for_hosts(state: &State) -> Checked {
     for (key, _) in state.workloads.iter().filter(|(_, row)| row.removed) {
         let can_confirm = |host| {
@@ -135,8 +137,9 @@ fn removed_workloads_wait_for_hosts(state: &State) -> Checked {
     Ok(())
 }
 
-/// Checks that author and host allow each placement of the newest entry. The planner ensures that and each host verifies it; the ledger's
-/// rules do not. A recovery gives placements a new epoch, and plans later.
+/// Checks that author and host allow each placement of the newest entry. The planner ensures that
+/// and each host verifies it; the ledger's rules do not. A recovery gives placements a new epoch,
+/// and plans later.
 pub fn check_plan(state: &State) -> Result<(), Violation> {
     if state.succession.is_some_and(|it| it.index == state.index) {
         return Ok(());

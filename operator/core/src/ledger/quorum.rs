@@ -1,14 +1,19 @@
-//! Chooses the voters: the next step towards as many voters as possible, spread as widely as possible.
+//! Chooses the voters: the next step towards as many voters as possible, spread as widely as
+//! possible.
 //!
-//! Input: the state, the current voters and learners, the silent nodes, and the nodes that the leader has given up on. Output: one
-//! [`Step`]; call again when it is done. The rules:
+//! Input: the state, the current voters and learners, the silent nodes, and the nodes that the
+//! leader has given up on. Output: one [`Step`]; call again when it is done. The rules:
 //!
-//! - 1, 3, 5 or 7 voters. An even number of voters tolerates no more losses than the odd number below it.
+//! - 1, 3, 5 or 7 voters. An even number of voters tolerates no more losses than the odd number
+//!   below it.
 //! - A healthy voter stays a voter, because every change of voters is a risk.
-//! - A new voter holds its lease, can be reached, knows the federation's level, and belongs to an owner with as few voters as possible. Ties go to the provider with the fewest voters, and then to the region.
-//! - A voter whose seat is gone (its volume was lost, or its member revoked) is removed. A voter that the leader has given up on keeps its
-//!   seat until another member can take it.
-//! - From [`Level::TRUST`] on, only endorsed owners get voters, and no owner gains a majority of the votes while three owners can vote.
+//! - A new voter holds its lease, can be reached, knows the federation's level, and belongs to an
+//!   owner with as few voters as possible. Ties go to the provider with the fewest voters, and then
+//!   to the region.
+//! - A voter whose seat is gone (its volume was lost, or its member revoked) is removed. A voter
+//!   that the leader has given up on keeps its seat until another member can take it.
+//! - From [`Level::TRUST`] on, only endorsed owners get voters, and no owner gains a majority of
+//!   the votes while three owners can vote.
 //! - No step leaves a quorum without a majority that is alive.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +33,8 @@ pub struct Quorum {
     pub voters: BTreeSet<NodeId>,
     /// The nodes that receive the log without voting, and whether each has caught up.
     pub learners: BTreeMap<NodeId, bool>,
-    /// The nodes that the leader has given up on for now: voters lost for long, and learners that do not catch up.
+    /// The nodes that the leader has given up on for now: voters lost for long, and learners that
+    /// do not catch up.
     pub given_up: BTreeSet<NodeId>,
     /// Voters that do not answer the leader, though their members may hold their leases.
     pub silent: BTreeSet<NodeId>,
@@ -202,7 +208,8 @@ impl<'a> Seats<'a> {
         voters.clone()
     }
 
-    /// Whether an owner has most of the votes `after` and had not `before`. Of two owners either must have the majority, and then keeps it.
+    /// Whether an owner has most of the votes `after` and had not `before`. Of two owners either
+    /// must have the majority, and then keeps it.
     fn hands_over_the_majority(&self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) -> bool {
         let gainer = self
             .majority_owner(after)

@@ -1,7 +1,8 @@
 //! Interns specifications, so that a process holds each specification once.
 //!
-//! A voting member has every workload in the ledger's state, and its hosted and owned workloads again in its slice, which arrives
-//! separately. Both copies are equal, so both are interned here. The pool holds only weak references.
+//! A voting member has every workload in the ledger's state, and its hosted and owned workloads
+//! again in its slice, which arrives separately. Both copies are equal, so both are interned here.
+//! The pool holds only weak references.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +23,8 @@ struct Pool<T>(Mutex<Entries<T>>);
 
 struct Entries<T> {
     values: BTreeMap<Digest, Weak<T>>,
-    /// The size at which dead entries are dropped: twice the size after the last cleanup, so that the amortized cost is constant.
+    /// The size at which dead entries are dropped: twice the size after the last cleanup, so that
+    /// the amortized cost is constant.
     most: usize,
 }
 

@@ -1,8 +1,9 @@
 //! The ledger's state machine: everything the federation has decided, as values.
 //!
-//! [`State::apply`] is the only function that changes the state. It takes one entry of the log and is a pure function of the state and the
-//! entry: no clock, no randomness, no iteration order that a replica could see differently. A command that breaks a
-//! rule changes nothing but its issuer's sequence number, and its outcome names the rule.
+//! [`State::apply`] is the only function that changes the state. It takes one entry of the log and
+//! is a pure function of the state and the entry: no clock, no randomness, no iteration order that
+//! a replica could see differently. A command that breaks a rule changes nothing but its issuer's
+//! sequence number, and its outcome names the rule.
 //!
 //! In `state/`:
 //!
@@ -10,10 +11,13 @@
 //! - `authorize`: the permissions for each command.
 //! - `membership`, `workloads` and `placements`: the rules of the commands.
 //! - `lineage`: where the data of each workload is. `data_decisions`: the decisions of its owner.
-//! - `rollouts`: the stages of a new revision. `steering`: the owner's requests about them, and restarts.
+//! - `rollouts`: the stages of a new revision. `steering`: the owner's requests about them, and
+//!   restarts.
 //! - `history`: the last decisions about each workload. `outages`: the last losses of members.
-//! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
-//! - `standards`: rules and attestations. `quotas`: the limits of teams. `accounts`: the usage of guests.
+//! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the
+//!   keys that seal Secrets.
+//! - `standards`: rules and attestations. `quotas`: the limits of teams. `accounts`: the usage of
+//!   guests.
 //! - `encoding`: the state as bytes.
 //! - `succession`: the recovery after the permanent loss of most voters, which no entry can decide.
 
@@ -114,8 +118,9 @@ pub struct State {
     pub index: u64,
     /// The hash chain's head at `index`.
     pub head: Digest,
-    /// The leader's wall clock in the last command, in milliseconds since 1970. It goes back if a leader with a fast clock is followed by a
-    /// leader with a correct clock, so the effect of a wrong clock ends with its term. Only invitations depend on it.
+    /// The leader's wall clock in the last command, in milliseconds since 1970. It goes back if a
+    /// leader with a fast clock is followed by a leader with a correct clock, so the effect of a
+    /// wrong clock ends with its term. Only invitations depend on it.
     pub time_ms: u64,
     /// The lease duration and the heartbeat interval of all members.
     #[serde(default)]
@@ -123,8 +128,8 @@ pub struct State {
     /// The index of the entry that set them.
     #[serde(default)]
     pub timings_since: Epoch,
-    /// The longest lease that may still be running, in milliseconds: one granted before a change lasts as long as it was
-    /// granted for.
+    /// The longest lease that may still be running, in milliseconds: one granted before a change
+    /// lasts as long as it was granted for.
     #[serde(default)]
     pub longest_lease_ms: u64,
     /// The level of the commands and rules in use.
@@ -140,7 +145,8 @@ pub struct State {
     pub voters: BTreeSet<NodeId>,
     /// Each issuer's sequence numbers, also of revoked issuers: a number is never free again.
     pub issuers: OrdMap<PublicKey, Issuer>,
-    /// All members ever admitted. Revoked members stay, as [`Lease::Revoked`], so that their names are not reused.
+    /// All members ever admitted. Revoked members stay, as [`Lease::Revoked`], so that their names
+    /// are not reused.
     pub members: Members,
     /// Invitations not yet used.
     pub invitations: OrdMap<PublicKey, Invitation>,
@@ -287,7 +293,8 @@ impl State {
                         rejection: rejection.bounded(),
                     },
                 };
-                // A stranger's rejected command leaves no trace: otherwise strangers could fill the table of issuers.
+                // A stranger's rejected command leaves no trace: otherwise strangers could fill the
+                // table of issuers.
                 if self.member_of(&signed.issuer).is_some() {
                     let issuer = self.issuers.entry(signed.issuer).or_default();
                     *issuer.counter(signed.lane) = Counter {
@@ -350,7 +357,8 @@ impl State {
         }
     }
 
-    /// A decision counts only from the leader of its term. Another voter's signature, or a repetition in another term, decides nothing.
+    /// A decision counts only from the leader of its term. Another voter's signature, or a
+    /// repetition in another term, decides nothing.
     fn check_leader(&self, id: LogId, signed: &SignedCommand) -> Result<(), Rejection> {
         if signed.lane == Lane::Member {
             return Ok(());
@@ -584,7 +592,8 @@ fn asked(command: &SignedCommand) -> Digest {
     Digest(Sha256::digest(&command.body).into())
 }
 
-/// The bytes of a command that the chain covers: everything in it, each part with a fixed length or its length first.
+/// The bytes of a command that the chain covers: everything in it, each part with a fixed length or
+/// its length first.
 fn canonical(time_ms: u64, command: &SignedCommand) -> Vec<u8> {
     let mut bytes = time_ms.to_be_bytes().to_vec();
     bytes.extend_from_slice(&command.issuer.0);

@@ -1,7 +1,7 @@
 //! The proof that a cluster belongs to an owner.
 //!
-//! Any member may invite the first cluster of an owner, and only that owner's clusters may invite further clusters. The signed invitation
-//! and the signed admission together are a [`Voucher`].
+//! Any member may invite the first cluster of an owner, and only that owner's clusters may invite
+//! further clusters. The signed invitation and the signed admission together are a [`Voucher`].
 
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,10 @@
 //!                                                         └─ given up, or not renewed for too long: takes it
 //! ```
 //!
-//! Every operator of a member renews the member's lease in the federation, so that the loss of one operator does not end that lease. A `Lease` object in the cluster's own API server names the active operator. Times are on one operator's monotonic clock: as in Kubernetes' controllers, another operator's timestamps are only compared with its earlier timestamps.
+//! Every operator of a member renews the member's lease in the federation, so that the loss of one
+//! operator does not end that lease. A `Lease` object in the cluster's own API server names the
+//! active operator. Times are on one operator's monotonic clock: as in Kubernetes' controllers,
+//! another operator's timestamps are only compared with its earlier timestamps.
 
 use std::time::Duration;
 
@@ -27,8 +30,9 @@ pub enum Role {
     Standby,
 }
 
-/// How long an active operator may act after its last renewal. It is shorter than the federation's `lease`: if the active operator is gone
-/// and the standby is cut off, the standby acts before `Single` workloads must stop.
+/// How long an active operator may act after its last renewal. It is shorter than the federation's
+/// `lease`: if the active operator is gone and the standby is cut off, the standby acts before
+/// `Single` workloads must stop.
 #[must_use]
 pub fn valid_for(lease: Duration) -> Duration {
     let whole = Duration::from_secs(lease.as_secs());
@@ -50,7 +54,8 @@ pub struct Record {
     pub holder: String,
     /// How long the holder may act after its last renewal.
     pub valid_for: Duration,
-    /// The time of the last renewal, on the holder's clock. Other operators only check whether the value changes.
+    /// The time of the last renewal, on the holder's clock. Other operators only check whether the
+    /// value changes.
     pub renewed: String,
 }
 
@@ -59,7 +64,8 @@ pub struct Record {
 pub enum Step {
     /// The operator writes its name into the `Lease`, and becomes active if the write succeeds.
     Take,
-    /// The operator writes its name into the `Lease`, but does not act yet, because the previous holder may still be acting.
+    /// The operator writes its name into the `Lease`, but does not act yet, because the previous
+    /// holder may still be acting.
     Claim,
     /// Another operator acts.
     Wait,
@@ -71,14 +77,17 @@ pub struct Candidate {
     name: String,
     /// Another operator's last record, and when it last changed.
     seen: Option<(Record, Duration)>,
-    /// The time since which the federation has received heartbeats from this operator but not from the active operator.
+    /// The time since which the federation has received heartbeats from this operator but not from
+    /// the active operator.
     alone_since: Option<Duration>,
-    /// The time until which the previous holder may act, after this operator has claimed the `Lease`.
+    /// The time until which the previous holder may act, after this operator has claimed the
+    /// `Lease`.
     claimed: Option<Duration>,
 }
 
 impl Candidate {
-    /// Creates the view of an operator that has not read the `Lease` yet. `name` is unique in the member, and survives a restart.
+    /// Creates the view of an operator that has not read the `Lease` yet. `name` is unique in the
+    /// member, and survives a restart.
     #[must_use]
     pub fn new(name: String) -> Self {
         Self {
@@ -89,7 +98,9 @@ impl Candidate {
         }
     }
 
-    /// Decides the next step from the `Lease` as read at `now`. `record` is `None` if the object does not exist. `is_alone` means that the federation receives heartbeats from this operator but not from the active operator, which therefore gets no slices.
+    /// Decides the next step from the `Lease` as read at `now`. `record` is `None` if the object
+    /// does not exist. `is_alone` means that the federation receives heartbeats from this operator
+    /// but not from the active operator, which therefore gets no slices.
     pub fn look(&mut self, record: Option<Record>, is_alone: bool, now: Duration) -> Step {
         let Some(record) = record.filter(|it| !it.holder.is_empty() && it.holder != self.name)
         else {
@@ -113,7 +124,8 @@ impl Candidate {
             self.alone_since = None;
             return Step::Wait;
         }
-        // An active operator that has exited stops renewing, so the check above replaces it before this wait ends.
+        // An active operator that has exited stops renewing, so the check above replaces it before
+        // this wait ends.
         let since = *self.alone_since.get_or_insert(now);
         if now.saturating_sub(since) < valid_for * 2 {
             return Step::Wait;
@@ -122,7 +134,8 @@ impl Candidate {
         Step::Claim
     }
 
-    /// Records a failed read of the `Lease`. The active operator could not renew it either, so the wait for its expiry starts again.
+    /// Records a failed read of the `Lease`. The active operator could not renew it either, so the
+    /// wait for its expiry starts again.
     pub fn failed(&mut self) {
         self.seen = None;
     }

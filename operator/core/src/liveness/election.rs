@@ -1,13 +1,17 @@
-//! The election timeout: a voter starts an election when its leader has been silent for longer than it recently was.
+//! The election timeout: a voter starts an election when its leader has been silent for longer than
+//! it recently was.
 //!
 //! ```text
 //!  leader heard ── patience ──► the next in line stands ── TURN ──► the one after it ── TURN ──► …
 //!                                    └─ granted by a majority: it leads ─► heard
 //! ```
 //!
-//! The timeout adapts to the silences that each voter observes. So a stable network gets a fast election, and neither a long network path nor a busy machine deposes a leader. Only the interval between messages counts, not their latency.
+//! The timeout adapts to the silences that each voter observes. So a stable network gets a fast
+//! election, and neither a long network path nor a busy machine deposes a leader. Only the interval
+//! between messages counts, not their latency.
 //!
-//! The consensus engine, not this module, decides which voters are eligible and when a vote is refused.
+//! The consensus engine, not this module, decides which voters are eligible and when a vote is
+//! refused.
 
 use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
@@ -25,16 +29,23 @@ pub const HEARTBEAT: Duration = Duration::from_millis(250);
 /// How long a voter that heard its leader votes for no other candidate: three heartbeats.
 pub const LEADER_LEASE: Duration = Duration::from_millis(750);
 
-/// How long a leader keeps acknowledging members' heartbeats after it last heard from a majority. Also the time that a new leader waits in addition to a lease before it declares a member lost.
+/// How long a leader keeps acknowledging members' heartbeats after it last heard from a majority.
+/// Also the time that a new leader waits in addition to a lease before it declares a member lost.
 ///
-/// Both times must be equal. A leader that is cut off may grant leases for this long after a majority last heard from it. A new leader may have been elected right after that contact, because a restarted voter has forgotten [`LEADER_LEASE`]. The new leader waits longer by the same time, so it ends no lease that a member may still hold.
+/// Both times must be equal. A leader that is cut off may grant leases for this long after a
+/// majority last heard from it. A new leader may have been elected right after that contact,
+/// because a restarted voter has forgotten [`LEADER_LEASE`]. The new leader waits longer by the
+/// same time, so it ends no lease that a member may still hold.
 pub const ACKNOWLEDGES_FOR: Duration = Duration::from_secs(1);
 
-/// The longest round trip between voters. The message that a majority last answered may be two round trips old, which must be less than
-/// [`ACKNOWLEDGES_FOR`].
+/// The longest round trip between voters. The message that a majority last answered may be two
+/// round trips old, which must be less than [`ACKNOWLEDGES_FOR`].
 pub const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(400);
 
-/// The delay between the elections that two consecutive voters in the line of succession start. A candidate first runs a pre-vote, which takes a round trip, and then requests votes. If half a round trip is shorter than this delay, the first candidate's request reaches the second candidate before the second sends its own request.
+/// The delay between the elections that two consecutive voters in the line of succession start. A
+/// candidate first runs a pre-vote, which takes a round trip, and then requests votes. If half a
+/// round trip is shorter than this delay, the first candidate's request reaches the second
+/// candidate before the second sends its own request.
 pub const TURN: Duration = Duration::from_millis(250);
 
 /// The maximum election timeout. A leader that is often silent for longer is of no use.
@@ -49,7 +60,8 @@ pub struct Silence {
     heard: Duration,
     /// The term of the leader that was heard last.
     term: u64,
-    /// The longest silence in the window that began at `counted`, and the longest silence in the previous window.
+    /// The longest silence in the window that began at `counted`, and the longest silence in the
+    /// previous window.
     longest: [Duration; 2],
     counted: Duration,
     /// When this voter last started an election, if it has heard from no leader since.
@@ -91,13 +103,15 @@ impl Silence {
         self.begin(now);
     }
 
-    /// Restarts the election timer, because this voter was the leader until now or has just voted. Earlier silence does not count.
+    /// Restarts the election timer, because this voter was the leader until now or has just voted.
+    /// Earlier silence does not count.
     pub fn begin(&mut self, now: Duration) {
         self.heard = self.heard.max(now);
         self.stood = None;
     }
 
-    /// Returns the election timeout: twice the leader's longest recent silence, rounded up to whole heartbeats so that it seldom changes.
+    /// Returns the election timeout: twice the leader's longest recent silence, rounded up to whole
+    /// heartbeats so that it seldom changes.
     #[must_use]
     pub fn patience(&self) -> Duration {
         let longest = self.longest[0].max(self.longest[1]) * 2;
@@ -108,7 +122,8 @@ impl Silence {
             .clamp(LEADER_LEASE, MOST_PATIENCE)
     }
 
-    /// Returns when the voter at `place` in the line of succession starts an election, if it hears from no leader until then.
+    /// Returns when the voter at `place` in the line of succession starts an election, if it hears
+    /// from no leader until then.
     #[must_use]
     pub fn stands_at(&self, place: u32) -> Duration {
         let since = self
@@ -117,19 +132,23 @@ impl Silence {
         since + TURN * place
     }
 
-    /// Records that the voter starts an election. Returns whether this is its first attempt since it last heard from a leader.
+    /// Records that the voter starts an election. Returns whether this is its first attempt since
+    /// it last heard from a leader.
     pub fn stand(&mut self, now: Duration) -> bool {
         self.stood.replace(now).is_none()
     }
 
-    /// Records that the voter's process was paused until `now`. The voter gets one [`TURN`] to read the messages that arrived meanwhile.
+    /// Records that the voter's process was paused until `now`. The voter gets one [`TURN`] to read
+    /// the messages that arrived meanwhile.
     pub fn oversleep(&mut self, now: Duration) {
         self.stood = None;
         self.heard = self.heard.max((now + TURN).saturating_sub(self.patience()));
     }
 }
 
-/// Returns the position of `own` in the line of succession after `leader`. The next higher node id is first, and the leader itself, which may have restarted, is last. Returns `None` if `own` is not a voter.
+/// Returns the position of `own` in the line of succession after `leader`. The next higher node id
+/// is first, and the leader itself, which may have restarted, is last. Returns `None` if `own` is
+/// not a voter.
 #[must_use]
 pub fn place(voters: &BTreeSet<NodeId>, leader: Option<NodeId>, own: NodeId) -> Option<u32> {
     let after = leader.map_or(Bound::Unbounded, Bound::Excluded);
@@ -147,7 +166,8 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Returns a voter that has heard from its leader at the intervals `pauses`, repeated up to `until`, and the time of the last message.
+    /// Returns a voter that has heard from its leader at the intervals `pauses`, repeated up to
+    /// `until`, and the time of the last message.
     fn hearing(pauses: &[u64], until: u64) -> (Silence, u64) {
         let (mut silence, mut at) = (Silence::new(ms(0)), 0);
         for pause in pauses.iter().cycle() {

@@ -1,6 +1,10 @@
-//! Computes how long a host may run a `Single`, from its lease, its [`Terms`] and the promises of its successors: the members that may start the workload in its place (docs/adr/0059).
+//! Computes how long a host may run a `Single`, from its lease, its [`Terms`] and the promises of
+//! its successors: the members that may start the workload in its place (docs/adr/0059).
 //!
-//! A promise is a successor's signed statement that it starts no copy of the workload until the host has had the time to stop. A promise only extends a permit to run that has not expired yet. No successor can have started during that permit, so a member can promise safely without knowing the ledger.
+//! A promise is a successor's signed statement that it starts no copy of the workload until the
+//! host has had the time to stop. A promise only extends a permit to run that has not expired yet.
+//! No successor can have started during that permit, so a member can promise safely without knowing
+//! the ledger.
 //!
 //! All times are on one monotonic clock.
 
@@ -13,14 +17,17 @@ use crate::{
     tenure::Terms,
 };
 
-/// The duration of a promise, independent of the lease. It counts from the time at which the host made the challenge.
+/// The duration of a promise, independent of the lease. It counts from the time at which the host
+/// made the challenge.
 pub const PROMISE: Duration = Duration::from_secs(5);
 
-/// A request for a promise, or its answer. Two members exchange these messages while no leader answers them.
+/// A request for a promise, or its answer. Two members exchange these messages while no leader
+/// answers them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Letter {
-    /// The other member's key: the recipient's in a letter that is sent to a mailbox, and the sender's in a letter that is received from a mailbox.
+    /// The other member's key: the recipient's in a letter that is sent to a mailbox, and the
+    /// sender's in a letter that is received from a mailbox.
     pub peer: PublicKey,
     /// An unpredictable nonce that the host chooses.
     pub challenge: Digest,
@@ -39,7 +46,8 @@ impl Letter {
         }
     }
 
-    /// Returns the answer to this request from `host`: the same letter with a promise signed by `key`.
+    /// Returns the answer to this request from `host`: the same letter with a promise signed by
+    /// `key`.
     #[must_use]
     pub fn answer(&self, key: &PrivateKey, federation: &FederationId, host: &MemberName) -> Self {
         Self {
@@ -94,7 +102,8 @@ impl Promises {
         }
     }
 
-    /// Returns the time until which a host with `terms` may run the workload, or [`Duration::MAX`] if the host needs no lease.
+    /// Returns the time until which a host with `terms` may run the workload, or [`Duration::MAX`]
+    /// if the host needs no lease.
     #[must_use]
     pub fn permit(&self, terms: &Terms, lease_ends: Option<Duration>) -> Duration {
         let Some(patience) = terms.patience.limit() else {
@@ -117,7 +126,8 @@ mod tests {
     use super::*;
     use crate::tenure::Patience;
 
-    /// Returns the end of the permit, in seconds, of a host whose lease ends at second 5. Each promise arrives a second after its challenge.
+    /// Returns the end of the permit, in seconds, of a host whose lease ends at second 5. Each
+    /// promise arrives a second after its challenge.
     fn permit(patience: Patience, successors: &[&str], challenges: &[(&str, u64)]) -> u64 {
         let (mut promises, at) = (Promises::default(), Duration::from_secs);
         for (member, asked) in challenges {

@@ -1,11 +1,15 @@
-//! The fence of a pod: a sidecar process that stops the application when another member may start the workload.
+//! The fence of a pod: a sidecar process that stops the application when another member may start
+//! the workload.
 //!
 //! ```text
 //!  pod: fence ── may this workload run here? ──► an operator of this member: yes, for 4.2 s more   (Pass, signed)
 //!         └─ no such answer until then: freezes the processes of the pod until there is one        (Fence)
 //! ```
 //!
-//! The fence needs neither the API server nor the kubelet. It also works when all operators of the member are gone, because a pass expires unless it is renewed. A pass counts from the fence's request, on the clock of the pod's node. An [`Extension`] adds the time for which the workload may run beyond the lease.
+//! The fence needs neither the API server nor the kubelet. It also works when all operators of the
+//! member are gone, because a pass expires unless it is renewed. A pass counts from the fence's
+//! request, on the clock of the pod's node. An [`Extension`] adds the time for which the workload
+//! may run beyond the lease.
 
 use std::time::Duration;
 
@@ -16,10 +20,13 @@ use crate::id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey};
 /// The prefix of the signed bytes, so that no other signature of a member is valid as a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 
-/// How long a pod may run before its fence gets the first answer. The pod's processes are already running only if the fence was restarted. This time is part of the time that a host has for the API calls that stop a `Single`.
+/// How long a pod may run before its fence gets the first answer. The pod's processes are already
+/// running only if the fence was restarted. This time is part of the time that a host has for the
+/// API calls that stop a `Single`.
 pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// How long a pod stays frozen before it is killed. Its clients have given up by then, and a new sandbox frees its memory.
+/// How long a pod stays frozen before it is killed. Its clients have given up by then, and a new
+/// sandbox frees its memory.
 pub const FROZEN_FOR: Duration = Duration::from_mins(1);
 
 /// A fence's request to an operator of its member.
@@ -42,7 +49,8 @@ pub struct Pass {
 }
 
 impl Pass {
-    /// Signs a pass that answers `question`. `key` is the member's key, and `left` is the remaining time of its lease.
+    /// Signs a pass that answers `question`. `key` is the member's key, and `left` is the remaining
+    /// time of its lease.
     #[must_use]
     pub fn sign(key: &PrivateKey, question: &Question, left: Duration) -> Self {
         let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -52,7 +60,8 @@ impl Pass {
         }
     }
 
-    /// Returns how long the workload may run, or `None` unless `key` signed this pass as the answer to `question`.
+    /// Returns how long the workload may run, or `None` unless `key` signed this pass as the answer
+    /// to `question`.
     #[must_use]
     pub fn left(&self, key: &PublicKey, question: &Question) -> Option<Duration> {
         let message = signed(question, self.left_ms);
@@ -70,7 +79,8 @@ fn signed(question: &Question, left_ms: u64) -> Vec<u8> {
     message
 }
 
-/// The time for which a workload may run under the terms of one epoch. Unlike a pass, an extension can be revoked: an extension of a later epoch replaces it.
+/// The time for which a workload may run under the terms of one epoch. Unlike a pass, an extension
+/// can be revoked: an extension of a later epoch replaces it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -82,7 +92,8 @@ pub struct Extension {
 }
 
 impl Extension {
-    /// Signs an extension that answers `question` with the member's `key`. `left` is `None` if the workload has moved.
+    /// Signs an extension that answers `question` with the member's `key`. `left` is `None` if the
+    /// workload has moved.
     #[must_use]
     pub fn sign(
         key: &PrivateKey,
@@ -157,13 +168,15 @@ impl Fence {
         }
     }
 
-    /// Records a pass for the question that was sent at `asked`: the processes may run for `left` from then.
+    /// Records a pass for the question that was sent at `asked`: the processes may run for `left`
+    /// from then.
     pub fn heard(&mut self, asked: Duration, left: Duration) {
         self.ends = self.ends.max(asked + left);
         self.had_pass = true;
     }
 
-    /// Records the extension in the answer to the question that was sent at `asked`. An extension of an earlier epoch is ignored: an operator that is cut off may still send it.
+    /// Records the extension in the answer to the question that was sent at `asked`. An extension
+    /// of an earlier epoch is ignored: an operator that is cut off may still send it.
     pub fn extend(&mut self, asked: Duration, extension: &Extension) {
         let until = extension
             .left_ms
@@ -181,7 +194,8 @@ impl Fence {
         self.epoch
     }
 
-    /// Whether the fence freezes the processes until the next pass, instead of carrying out the [`duty`](Self::duty).
+    /// Whether the fence freezes the processes until the next pass, instead of carrying out the
+    /// [`duty`](Self::duty).
     #[must_use]
     pub fn is_in_doubt(&self, now: Duration) -> bool {
         let overdue = now.checked_sub(self.ends());

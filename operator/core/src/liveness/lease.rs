@@ -1,6 +1,7 @@
 //! Leases: members' deadlines on the leader's clock, and a member's own deadline on its own clock.
 //!
-//! All times are [`Duration`]s since some fixed moment of the caller's monotonic clock; two clocks are never compared.
+//! All times are [`Duration`]s since some fixed moment of the caller's monotonic clock; two clocks
+//! are never compared.
 //!
 //! ```text
 //!  member   sent ─────────────────────── sent + lease: I stop                 (OwnLease)
@@ -8,11 +9,13 @@
 //!  leader     received ───────────────────── received + lease: it is lost     (Lessor)
 //! ```
 //!
-//! Guarantee: with equally fast clocks, a member's own lease ends before the leader declares it lost. The member counts from sending a
-//! heartbeat and the leader from receiving it, and the leader acknowledges only heartbeats that extended the deadline. [`fence_after`]
-//! allows for clock drift.
+//! Guarantee: with equally fast clocks, a member's own lease ends before the leader declares it
+//! lost. The member counts from sending a heartbeat and the leader from receiving it, and the
+//! leader acknowledges only heartbeats that extended the deadline. [`fence_after`] allows for clock
+//! drift.
 //!
-//! The design follows etcd's lessor (server/lease/lessor.go): renewals are soft state of the leader, grants and expiries go through the log, and a new leader resets all deadlines.
+//! The design follows etcd's lessor (server/lease/lessor.go): renewals are soft state of the
+//! leader, grants and expiries go through the log, and a new leader resets all deadlines.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,22 +44,32 @@ mod tests;
 
 pub use own::OwnLease;
 
-/// The largest difference in rate between two members' clocks that the guarantee for `Single` workloads tolerates, in parts per thousand. Quartz clocks stay within 0.1 and NTP slews by at most 0.5; 100 leaves room for virtual machines that their hypervisor pauses.
+/// The largest difference in rate between two members' clocks that the guarantee for `Single`
+/// workloads tolerates, in parts per thousand. Quartz clocks stay within 0.1 and NTP slews by at
+/// most 0.5; 100 leaves room for virtual machines that their hypervisor pauses.
 pub const CLOCK_RATE_TOLERANCE_PER_MILLE: u32 = 100;
 
-/// The time that a host may take, after its lease has expired, to request the termination of a `Single` workload's pods: one API call that times out, the delay before the retry, and one API call that succeeds.
+/// The time that a host may take, after its lease has expired, to request the termination of a
+/// `Single` workload's pods: one API call that times out, the delay before the retry, and one API
+/// call that succeeds.
 pub const STOP_CALLS: Duration = Duration::from_secs(5);
 
-/// The maximum number of leases that expire in one command, so that its log entry does not delay the next entry.
+/// The maximum number of leases that expire in one command, so that its log entry does not delay
+/// the next entry.
 pub const MAX_DUE: usize = 1_000;
 
-/// Returns the time from the revocation of a lease until a well-behaved member has certainly stopped its `Single` workloads, if their pods terminate within `grace`: `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, where ρ is the tolerated error of a clock's rate. The member measures the sum on its own clock from sending a heartbeat; the result is on the leader's clock.
+/// Returns the time from the revocation of a lease until a well-behaved member has certainly
+/// stopped its `Single` workloads, if their pods terminate within `grace`:
+/// `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, where ρ is the tolerated error of a clock's rate.
+/// The member measures the sum on its own clock from sending a heartbeat; the result is on the
+/// leader's clock.
 #[must_use]
 pub fn fence_after_revocation(lease: Duration, grace: Duration) -> Duration {
     on_the_slowest_clock(lease + STOP_CALLS + grace)
 }
 
-/// Returns the time from the expiry of a lease until the member has certainly stopped its `Single` workloads. The leader has already waited one lease by then.
+/// Returns the time from the expiry of a lease until the member has certainly stopped its `Single`
+/// workloads. The leader has already waited one lease by then.
 #[must_use]
 pub fn fence_after_loss(lease: Duration, grace: Duration) -> Duration {
     if is_on(Mutation::WaitForFence) {
@@ -65,13 +78,16 @@ pub fn fence_after_loss(lease: Duration, grace: Duration) -> Duration {
     fence_after_revocation(lease, grace).saturating_sub(lease)
 }
 
-/// Returns the time from the expiry of a lease until a workload with a hard stop has certainly stopped. The workload's fence needs no API server, but may have restarted just before the lease expired.
+/// Returns the time from the expiry of a lease until a workload with a hard stop has certainly
+/// stopped. The workload's fence needs no API server, but may have restarted just before the lease
+/// expired.
 #[must_use]
 pub fn hard_stop_after_loss(lease: Duration) -> Duration {
     on_the_slowest_clock(lease + FIRST_ANSWER_WITHIN).saturating_sub(lease)
 }
 
-/// Returns the time from the start of a host's last lease or promise until the host has certainly stopped a workload. `grace` is `None` for a hard stop.
+/// Returns the time from the start of a host's last lease or promise until the host has certainly
+/// stopped a workload. `grace` is `None` for a hard stop.
 #[must_use]
 pub fn stopped_after(lease: Duration, grace: Option<u32>) -> Duration {
     match grace {
@@ -80,26 +96,30 @@ pub fn stopped_after(lease: Duration, grace: Option<u32>) -> Duration {
     }
 }
 
-/// Converts `time` on another member's clock to the local clock, for the worst case: the other clock is as slow as tolerated, and the local clock is as fast as tolerated.
+/// Converts `time` on another member's clock to the local clock, for the worst case: the other
+/// clock is as slow as tolerated, and the local clock is as fast as tolerated.
 pub(crate) fn on_the_slowest_clock(time: Duration) -> Duration {
     time * (1_000 + CLOCK_RATE_TOLERANCE_PER_MILLE) / (1_000 - CLOCK_RATE_TOLERANCE_PER_MILLE)
 }
 
-/// The leader's table of lease deadlines. It is empty and inactive while this voter is not the leader.
+/// The leader's table of lease deadlines. It is empty and inactive while this voter is not the
+/// leader.
 #[derive(Debug, Default)]
 pub struct Lessor {
     /// The timings that the leader sends with each acknowledgement.
     timings: Timings,
     /// The longest lease that may still be running somewhere.
     longest: Duration,
-    /// The log entry that set the current timings, and the time since which this leader has granted only leases of that length.
+    /// The log entry that set the current timings, and the time since which this leader has granted
+    /// only leases of that length.
     granted_since: (Epoch, Duration),
     /// The ledger's members at the last call of `sync`.
     seen: OrdMap<MemberName, Member>,
     held: BTreeMap<MemberName, Deadline>,
     /// When the leader's process was last known to run.
     awake: Duration,
-    /// The lost or revoked members whose `Single` workloads may still be running, with the time at which those workloads have certainly stopped.
+    /// The lost or revoked members whose `Single` workloads may still be running, with the time at
+    /// which those workloads have certainly stopped.
     unfenced: BTreeMap<MemberName, (Epoch, Duration)>,
     /// The lost members whose workloads with a hard stop may still run.
     not_hard_stopped: BTreeMap<MemberName, (Epoch, Duration)>,
@@ -107,7 +127,8 @@ pub struct Lessor {
     patient: BTreeMap<MemberName, patience::Wait>,
     /// The members that sent a heartbeat although their lease has expired.
     returned: BTreeSet<(MemberName, Epoch)>,
-    /// The possibly healthy members that have sent no heartbeat in this term, and the time until which the leader waits for them.
+    /// The possibly healthy members that have sent no heartbeat in this term, and the time until
+    /// which the leader waits for them.
     unheard: (BTreeSet<MemberName>, Duration),
     /// When each voter last relayed a heartbeat, including the heartbeats of its own member.
     relays: BTreeMap<MemberName, Duration>,
@@ -133,7 +154,8 @@ struct Deadline {
     heard: bool,
     /// If the member was the previous leader, the time of its last message as leader.
     led_until: Option<Duration>,
-    /// Set once `Lessor::due` has reported the expiry. Later heartbeats are ignored, because the log entry that ends the lease may already have been proposed.
+    /// Set once `Lessor::due` has reported the expiry. Later heartbeats are ignored, because the
+    /// log entry that ends the lease may already have been proposed.
     due: bool,
     /// The other member whose voter relayed the last heartbeat.
     relay: Option<MemberName>,
@@ -148,7 +170,12 @@ impl Deadline {
 }
 
 impl Lessor {
-    /// Starts a term as leader. `predecessor` is the previous leader, if known. Every member gets a full lease plus [`ACKNOWLEDGES_FOR`], the time for which the previous leader may have granted leases after this election. The lease is the longest that may still be running, because the previous leader may have granted that length. The predecessor is suspected from the start, because it was silent for an election timeout. Members that an earlier leader suspected also stay suspected until their heartbeats arrive.
+    /// Starts a term as leader. `predecessor` is the previous leader, if known. Every member gets a
+    /// full lease plus [`ACKNOWLEDGES_FOR`], the time for which the previous leader may have
+    /// granted leases after this election. The lease is the longest that may still be running,
+    /// because the previous leader may have granted that length. The predecessor is suspected from
+    /// the start, because it was silent for an election timeout. Members that an earlier leader
+    /// suspected also stay suspected until their heartbeats arrive.
     pub fn lead(&mut self, now: Duration, state: &State, predecessor: Option<Predecessor<'_>>) {
         *self = Self {
             granted_since: (state.timings_since, now),
@@ -169,7 +196,8 @@ impl Lessor {
                 self.unheard.0.remove(name);
             }
         }
-        // If the predecessor has a standby, only one of its operators was silent. The leader waits for the standby as it waits for the other members.
+        // If the predecessor has a standby, only one of its operators was silent. The leader waits
+        // for the standby as it waits for the other members.
         let led = predecessor.filter(|it| it.has_standby).map(|it| it.name);
         if let Some(deadline) = led.and_then(|name| self.held.get_mut(name)) {
             deadline.pulse.suspect_until_heard(now);
@@ -181,12 +209,14 @@ impl Lessor {
         }
     }
 
-    /// Ends this voter's term as leader and discards all deadlines, which are not valid in a later term.
+    /// Ends this voter's term as leader and discards all deadlines, which are not valid in a later
+    /// term.
     pub fn follow(&mut self) {
         *self = Self::default();
     }
 
-    /// Applies the leases that the ledger granted, renewed, ended or revoked since the last call. The cost is proportional to the number of changes.
+    /// Applies the leases that the ledger granted, renewed, ended or revoked since the last call.
+    /// The cost is proportional to the number of changes.
     pub fn sync(&mut self, now: Duration, state: &State) {
         self.timings = state.timings;
         self.longest = state.longest_lease();
@@ -262,7 +292,9 @@ impl Lessor {
         self.not_hard_stopped.insert(name.clone(), deadline);
     }
 
-    /// Records a heartbeat of `member`, whose lease in the ledger is `lease`. Returns the timings for the acknowledgement, or `None` unless the heartbeat extended a lease that is not yet reported as expired. A heartbeat from any operator of a member renews the member's lease.
+    /// Records a heartbeat of `member`, whose lease in the ledger is `lease`. Returns the timings
+    /// for the acknowledgement, or `None` unless the heartbeat extended a lease that is not yet
+    /// reported as expired. A heartbeat from any operator of a member renews the member's lease.
     pub fn heard(
         &mut self,
         member: &MemberName,
@@ -293,7 +325,8 @@ impl Lessor {
         }
     }
 
-    /// Records that the voter of the member `relay` relayed the heartbeat of `member` that was just passed to [`heard`](Self::heard).
+    /// Records that the voter of the member `relay` relayed the heartbeat of `member` that was just
+    /// passed to [`heard`](Self::heard).
     pub fn relayed(&mut self, member: &MemberName, relay: &MemberName, now: Duration) {
         self.relays.insert(relay.clone(), now);
         if let Some(deadline) = self.held.get_mut(member).filter(|_| member != relay) {
@@ -301,7 +334,8 @@ impl Lessor {
         }
     }
 
-    /// Returns when the leader last heard from a member that holds a lease: by a heartbeat in this term, or else as the previous leader. Returns `None` if neither happened.
+    /// Returns when the leader last heard from a member that holds a lease: by a heartbeat in this
+    /// term, or else as the previous leader. Returns `None` if neither happened.
     #[must_use]
     pub fn last_heard(&self, member: &MemberName) -> Option<Duration> {
         let deadline = self.held.get(member)?;
@@ -309,7 +343,9 @@ impl Lessor {
         heard.or(deadline.led_until)
     }
 
-    /// Detects pauses of the leader's process. A dedicated task must call this method every [`Timings::look_every`]. A late call means that the process was paused and received no heartbeats, so every deadline moves by the delay.
+    /// Detects pauses of the leader's process. A dedicated task must call this method every
+    /// [`Timings::look_every`]. A late call means that the process was paused and received no
+    /// heartbeats, so every deadline moves by the delay.
     pub fn awake(&mut self, now: Duration) {
         let lateness = now.saturating_sub(self.awake + self.timings.look_every());
         self.awake = now;
@@ -334,8 +370,8 @@ impl Lessor {
         silent.cloned().collect()
     }
 
-    /// Whether possibly healthy members have not been heard in this term, so that their reports and capacities are unknown. Lasts no longer
-    /// than a member needs to find the new leader.
+    /// Whether possibly healthy members have not been heard in this term, so that their reports and
+    /// capacities are unknown. Lasts no longer than a member needs to find the new leader.
     #[must_use]
     pub fn is_early(&self, now: Duration) -> bool {
         let (unheard, until) = &self.unheard;
@@ -356,7 +392,8 @@ impl Lessor {
         self.held.len()
     }
 
-    /// Returns the next time after `now` at which a lease expires or a member becomes suspected, if no more heartbeats arrive.
+    /// Returns the next time after `now` at which a lease expires or a member becomes suspected, if
+    /// no more heartbeats arrive.
     #[must_use]
     pub fn next_look(&self, now: Duration) -> Option<Duration> {
         let times = self
@@ -374,7 +411,8 @@ impl Lessor {
         held.any(|deadline| deadline.ends <= now)
     }
 
-    /// Returns the expired leases, at most [`MAX_DUE`]. Heartbeats no longer renew these leases. A leader that fails to commit their expiry must reset its deadlines with [`Lessor::lead`].
+    /// Returns the expired leases, at most [`MAX_DUE`]. Heartbeats no longer renew these leases. A
+    /// leader that fails to commit their expiry must reset its deadlines with [`Lessor::lead`].
     pub fn due(&mut self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
         let over = self
             .held
@@ -388,7 +426,10 @@ impl Lessor {
         .collect()
     }
 
-    /// Returns the log entry that set the current timings, once all longer leases from before that entry have expired and the ledger has not recorded that fact yet. They have expired when this leader has granted only the current length for the duration of the longest lease, allowing for the tolerated clock drift.
+    /// Returns the log entry that set the current timings, once all longer leases from before that
+    /// entry have expired and the ledger has not recorded that fact yet. They have expired when
+    /// this leader has granted only the current length for the duration of the longest lease,
+    /// allowing for the tolerated clock drift.
     #[must_use]
     pub fn settled(&self, now: Duration) -> Option<Epoch> {
         let (since, at) = self.granted_since;
@@ -401,7 +442,8 @@ impl Lessor {
         mem::take(&mut self.returned)
     }
 
-    /// Returns the members that have certainly stopped their `Single` workloads by now, even without their confirmation.
+    /// Returns the members that have certainly stopped their `Single` workloads by now, even
+    /// without their confirmation.
     #[must_use]
     pub fn fence_due(&self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
         overdue(&self.unfenced, now)

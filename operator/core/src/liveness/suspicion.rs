@@ -1,42 +1,55 @@
-//! Suspicion: the members that are silent for longer than they usually are, before their leases end.
+//! Suspicion: the members that are silent for longer than they usually are, before their leases
+//! end.
 //!
 //! ```text
 //!  heard ── 2 heartbeats + 4 × jitter ──► suspected ── heard steadily for a while ──► heard again
 //!                                             └─────── its lease ends ──► lost (lease)
 //! ```
 //!
-//! Suspicion is soft state: it exists only in the leader's memory and removes no workload from a member. A false suspicion only costs some surge replicas for a few seconds, so the timeout can be short.
+//! Suspicion is soft state: it exists only in the leader's memory and removes no workload from a
+//! member. A false suspicion only costs some surge replicas for a few seconds, so the timeout can
+//! be short.
 //!
-//! The timeout adapts to the jitter of each member's heartbeats, like TCP's retransmission timeout (RFC 6298: the mean deviation, smoothed by 1/4, counts fourfold). Only the interval between heartbeats counts, so a constant network delay, however long, causes no suspicion. A false suspicion raises the member's measured jitter, and so its next timeout.
+//! The timeout adapts to the jitter of each member's heartbeats, like TCP's retransmission timeout
+//! (RFC 6298: the mean deviation, smoothed by 1/4, counts fourfold). Only the interval between
+//! heartbeats counts, so a constant network delay, however long, causes no suspicion. A false
+//! suspicion raises the member's measured jitter, and so its next timeout.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use crate::{active::Role, id::MemberName, timings::Timings};
 
-/// The number of consecutive heartbeats that a member must miss to be suspected. A single lost heartbeat causes no suspicion.
+/// The number of consecutive heartbeats that a member must miss to be suspected. A single lost
+/// heartbeat causes no suspicion.
 const MISSED: u32 = 2;
 
-/// The weight of the smoothed deviation in the timeout, and the divisor by which a new sample is smoothed (RFC 6298).
+/// The weight of the smoothed deviation in the timeout, and the divisor by which a new sample is
+/// smoothed (RFC 6298).
 const DEVIATIONS: u32 = 4;
 const SMOOTHED_BY: u32 = 4;
 
-/// The minimum allowance for jitter is the heartbeat interval divided by this number. It covers the delay of a timer on a busy machine.
+/// The minimum allowance for jitter is the heartbeat interval divided by this number. It covers the
+/// delay of a timer on a busy machine.
 const LEAST_ALLOWANCE: u32 = 5;
 
-/// The steady period: the number of heartbeat intervals for which a suspected member must send regular heartbeats before the suspicion ends.
+/// The steady period: the number of heartbeat intervals for which a suspected member must send
+/// regular heartbeats before the suspicion ends.
 const STEADY_FOR: u32 = 10;
 
 /// A member is flapping if it is suspected again within this many steady periods.
 const FLAPS_WITHIN: u32 = 10;
 
-/// The maximum number of times that the steady period doubles for a flapping member: from 5 s to 5 min 20 s by default.
+/// The maximum number of times that the steady period doubles for a flapping member: from 5 s to 5
+/// min 20 s by default.
 const MOST_DOUBLINGS: u32 = 6;
 
-/// The failure detector for one member, which tracks the regularity of its heartbeats. All times are on the leader's monotonic clock.
+/// The failure detector for one member, which tracks the regularity of its heartbeats. All times
+/// are on the leader's monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Pulse {
     heard: Duration,
-    /// When the member's active operator was last heard. The standby's heartbeats do not count for regularity.
+    /// When the member's active operator was last heard. The standby's heartbeats do not count for
+    /// regularity.
     active_heard: Duration,
     /// The smoothed deviation of the heartbeat interval from its target.
     deviation: Duration,
@@ -47,9 +60,11 @@ pub(crate) struct Pulse {
     until_heard: bool,
     /// When the last suspicion ended.
     cleared: Option<Duration>,
-    /// The number of consecutive suspicions that began less than ten steady periods after the previous suspicion ended.
+    /// The number of consecutive suspicions that began less than ten steady periods after the
+    /// previous suspicion ended.
     doublings: u32,
-    /// The extra time to find another voter, while the voter that relayed the last heartbeat may be gone.
+    /// The extra time to find another voter, while the voter that relayed the last heartbeat may be
+    /// gone.
     grace: Duration,
 }
 
@@ -60,7 +75,8 @@ pub fn suspect_after(timings: Timings) -> Duration {
 }
 
 impl Pulse {
-    /// Creates the detector as if the member had sent a heartbeat at `now`, which may be in the future.
+    /// Creates the detector as if the member had sent a heartbeat at `now`, which may be in the
+    /// future.
     pub(crate) fn new(now: Duration) -> Self {
         Self {
             heard: now,
@@ -91,7 +107,9 @@ impl Pulse {
         self.heard
     }
 
-    /// Gives the member extra time to find another voter, unless the voter that relayed its last heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a member without a relay.
+    /// Gives the member extra time to find another voter, unless the voter that relayed its last
+    /// heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a member
+    /// without a relay.
     pub(crate) fn allow_for_relay(&mut self, relay_heard: Option<Duration>, timings: Timings) {
         let due = self.heard + timings.heartbeat() + timings.heartbeat() / LEAST_ALLOWANCE;
         self.grace = if relay_heard.is_some_and(|heard| heard < due) {
@@ -107,9 +125,11 @@ impl Pulse {
         }
         self.look(now, timings);
         if role == Role::Active {
-            // Skip the first interval of a member that was given time to attach: `active_heard` is then still in the future.
+            // Skip the first interval of a member that was given time to attach: `active_heard` is
+            // then still in the future.
             if let Some(mut interval) = now.checked_sub(self.active_heard) {
-                // The standby sent heartbeats while the active operator was away, so cap the interval.
+                // The standby sent heartbeats while the active operator was away, so cap the
+                // interval.
                 if self.heard > self.active_heard {
                     interval = interval.min(timings.heartbeat() * MISSED);
                 }
@@ -151,7 +171,8 @@ impl Pulse {
         self.suspect_at(timings)
     }
 
-    /// Moves the times of the last heartbeats forward by `lateness`, during which the leader's process was paused and received no heartbeats.
+    /// Moves the times of the last heartbeats forward by `lateness`, during which the leader's
+    /// process was paused and received no heartbeats.
     pub(crate) fn excuse(&mut self, lateness: Duration) {
         self.heard += lateness;
         self.active_heard += lateness;
@@ -168,7 +189,10 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// Records the silent members. `members` is the number of members with a lease. If more than one member and more than a third of them are silent at once, the cause is probably the leader's own connection, so a brake applies: the surge covers no further member. A covered member stays covered while it is silent. Returns whether anything changed.
+    /// Records the silent members. `members` is the number of members with a lease. If more than
+    /// one member and more than a third of them are silent at once, the cause is probably the
+    /// leader's own connection, so a brake applies: the surge covers no further member. A covered
+    /// member stays covered while it is silent. Returns whether anything changed.
     pub fn update(&mut self, silent: BTreeSet<MemberName>, members: usize) -> bool {
         let mut covered = silent.clone();
         if Self::brakes(silent.len(), members) {
@@ -211,7 +235,8 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Returns the detector of a member that has sent a heartbeat every half second for a minute, and the time of the last heartbeat.
+    /// Returns the detector of a member that has sent a heartbeat every half second for a minute,
+    /// and the time of the last heartbeat.
     fn steady() -> (Pulse, u64) {
         let mut pulse = Pulse::new(ms(0));
         hear(&mut pulse, 500, 60_000);
@@ -264,7 +289,8 @@ mod tests {
             assert!(!pulse.look(ms(at), TIMINGS));
         }
         assert_eq!(changes_to(&mut pulse, true, 90_130), 1_100);
-        // The active operator returns after half a minute. That gap does not count as a silence of the member.
+        // The active operator returns after half a minute. That gap does not count as a silence of
+        // the member.
         hear(&mut pulse, 90_500, 92_000);
         assert!(changes_to(&mut pulse, true, 92_000) < 1_500);
     }
@@ -295,7 +321,8 @@ mod tests {
             last = at + 20_000;
         }
         assert_eq!(waits, [5, 10, 20, 40, 80, 160, 320, 320, 320]);
-        // After a long period of regular heartbeats, the next suspicion has the initial length again.
+        // After a long period of regular heartbeats, the next suspicion has the initial length
+        // again.
         hear(&mut pulse, last + 500, last + 3_600_000);
         last += 3_600_000;
         changes_to(&mut pulse, true, last);

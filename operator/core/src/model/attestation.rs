@@ -1,6 +1,7 @@
 //! Facts about members that third parties sign, and the rules that say whose signatures count.
 //!
-//! An attested claim becomes the label `hanse.dev/attested.CLAIM`, which a member cannot set itself.
+//! An attested claim becomes the label `hanse.dev/attested.CLAIM`, which a member cannot set
+//! itself.
 
 mod envelope;
 
@@ -21,7 +22,8 @@ pub const LABEL_PREFIX: &str = "hanse.dev/attested.";
 /// The name of a label has 63 characters, and `attested.` takes 9.
 const MAX_CLAIM_CHARS: usize = 54;
 
-/// The largest rules, in bytes of JSON. Each member of a voting owner may have a vote in the ledger.
+/// The largest rules, in bytes of JSON. Each member of a voting owner may have a vote in the
+/// ledger.
 const MAX_RULES_BYTES: usize = 32 * 1024;
 
 /// One revision of the federation's rules.

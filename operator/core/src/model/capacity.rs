@@ -1,13 +1,15 @@
 //! A member's free capacity: its nodes by shape, and a pod's requests.
 //!
-//! Sums over a cluster say nothing about whether a pod fits: ten nodes with half a core each hold no pod that requests a whole core. So a member reports its nodes in groups with equal free resources ([`Shape`]), and a plan puts pods on these nodes one by one ([`Room`]).
+//! Sums over a cluster say nothing about whether a pod fits: ten nodes with half a core each hold
+//! no pod that requests a whole core. So a member reports its nodes in groups with equal free
+//! resources ([`Shape`]), and a plan puts pods on these nodes one by one ([`Room`]).
 //!
-//! In `capacity/`: `resources` (amounts), `demand` (a pod's requests), `images` (the images on nodes), `measure` (nodes and pods as
-//! shapes), `quota` (the unused part of each quota), `covered` (the placements that a report includes), `room` (the capacity after further
-//! placements).
+//! In `capacity/`: `resources` (amounts), `demand` (a pod's requests), `images` (the images on
+//! nodes), `measure` (nodes and pods as shapes), `quota` (the unused part of each quota), `covered`
+//! (the placements that a report includes), `room` (the capacity after further placements).
 //!
-//! Ignored: node selectors, affinities, volumes, and other facts that only the cluster's scheduler knows. A member with autoscaled nodes
-//! says so, and is full only by a quota.
+//! Ignored: node selectors, affinities, volumes, and other facts that only the cluster's scheduler
+//! knows. A member with autoscaled nodes says so, and is full only by a quota.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,7 +41,8 @@ pub(crate) use resources::amount;
 pub use resources::thousandths;
 pub use room::{HostNamespace, Room};
 
-/// The most shapes that a member reports. Beyond it, the shapes with the fewest nodes count as full.
+/// The most shapes that a member reports. Beyond it, the shapes with the fewest nodes count as
+/// full.
 pub const MAX_SHAPES: usize = 32;
 
 /// The most kinds of waiting pods that a member reports; more are not counted.
@@ -51,8 +54,8 @@ pub const MAX_QUOTAS: usize = 256;
 /// The most images that a member reports. Images on more nodes come first.
 pub const MAX_IMAGES: usize = 512;
 
-/// The most resources, taints or tolerations of a node or a pod. More resources are not counted, and a node with more taints takes no
-/// pods.
+/// The most resources, taints or tolerations of a node or a pod. More resources are not counted,
+/// and a node with more taints takes no pods.
 pub const MAX_RESOURCES: usize = 64;
 
 /// The largest report, in bytes of JSON.
@@ -65,12 +68,13 @@ pub type Capacities = OrdMap<MemberName, Arc<Capacity>>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Capacity {
-    /// The ledger height up to which this report includes the member's placements. Later placements count on top.
+    /// The ledger height up to which this report includes the member's placements. Later placements
+    /// count on top.
     pub covers: u64,
     /// Its nodes that take pods.
     pub shapes: Vec<Shape>,
-    /// Whether it gets more nodes when pods wait for them: then `shapes` only name the devices that these nodes can have. Without a shape,
-    /// they can have any device.
+    /// Whether it gets more nodes when pods wait for them: then `shapes` only name the devices that
+    /// these nodes can have. Without a shape, they can have any device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub elastic: bool,
     /// The rest of each namespace's quotas for pods. An unlisted resource is unlimited.

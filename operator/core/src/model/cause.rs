@@ -9,9 +9,11 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
-    /// The workload has another namespace in this host, and the name reaches its pods. A ready host reports this too.
+    /// The workload has another namespace in this host, and the name reaches its pods. A ready host
+    /// reports this too.
     RenamedNamespace = -2,
-    /// A claim of the primary or of a follower was deleted or replaced in the source. The released variants keep their numbers.
+    /// A claim of the primary or of a follower was deleted or replaced in the source. The released
+    /// variants keep their numbers.
     LostData = -1,
     /// A job waits in the host's Kueue, or in its owner's queue for room.
     Queued,
@@ -27,7 +29,8 @@ pub enum Cause {
     NoRoom,
     /// The team's quota allows no start.
     OverQuota,
-    /// A `Single` waits for its former host to stop or to hand its data over. Such a wait ends by itself.
+    /// A `Single` waits for its former host to stop or to hand its data over. Such a wait ends by
+    /// itself.
     BetweenHosts,
     /// A copy could start if the owner accepted a loss of writes.
     LossNotAccepted,

@@ -5,7 +5,8 @@
 //!  unplanned:  primary is lost and fenced ─► the newest copy is placed ─► the old primary is Diverged until a user resyncs it
 //! ```
 //!
-//! The ledger keeps the [`Lineage`], followers report a [`CopyReport`], and a [`Driver`] turns a [`Role`] into objects.
+//! The ledger keeps the [`Lineage`], followers report a [`CopyReport`], and a [`Driver`] turns a
+//! [`Role`] into objects.
 
 mod assigned_users;
 mod chart_settings;
@@ -81,7 +82,8 @@ use crate::{
     workload::{DataDriver, ManifestId, is_default},
 };
 
-/// The label with which `CloudNativePG` marks the pods, the Jobs and the claims of a `Cluster`, with its name.
+/// The label with which `CloudNativePG` marks the pods, the Jobs and the claims of a `Cluster`,
+/// with its name.
 pub const DATABASE_LABEL: &str = "cnpg.io/cluster";
 
 impl DataDriver {
@@ -123,16 +125,19 @@ pub struct Lineage {
     /// The synchronous set of `data.commit: Quorum`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Box<Quorum>>,
-    /// When each completed job was recorded, in milliseconds since 1970. An older copy may lack its result.
+    /// When each completed job was recorded, in milliseconds since 1970. An older copy may lack its
+    /// result.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub completed_ms: BTreeMap<ManifestId, u64>,
-    /// The standbys that were replaced as the primary while they were lost, each with that time in milliseconds since 1970.
+    /// The standbys that were replaced as the primary while they were lost, each with that time in
+    /// milliseconds since 1970.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced_ms: BTreeMap<MemberName, u64>,
     /// The members that have lost a placement or a copy, and may have kept its claims.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<MemberName>,
-    /// Whether the primary has left the member of `spec.source` for another cause than the owner's wish.
+    /// Whether the primary has left the member of `spec.source` for another cause than the owner's
+    /// wish.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_displaced: bool,
 }
@@ -159,7 +164,8 @@ impl Lineage {
         }
     }
 
-    /// The epoch that `data.acceptLoss` must name while the source has the lease of epoch `lease`. So a consent holds for one outage.
+    /// The epoch that `data.acceptLoss` must name while the source has the lease of epoch `lease`.
+    /// So a consent holds for one outage.
     #[must_use]
     pub fn epoch_under(&self, lease: Epoch) -> Epoch {
         self.epoch.max(lease)
@@ -182,7 +188,8 @@ pub enum Role {
     Source,
     /// It copies from the source.
     Follower {
-        /// The epoch of the source's demotion, once the source has confirmed that it takes no more writes.
+        /// The epoch of the source's demotion, once the source has confirmed that it takes no more
+        /// writes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         handover: Option<Epoch>,
     },
@@ -198,7 +205,8 @@ impl Role {
     }
 }
 
-/// A follower's report about its copy. A primary or source reports only its position, timeline, problem and older copies.
+/// A follower's report about its copy. A primary or source reports only its position, timeline,
+/// problem and older copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[expect(
@@ -206,7 +214,8 @@ impl Role {
     reason = "each is an independent fact in a released format"
 )]
 pub struct CopyReport {
-    /// The copy has all writes before this time, in milliseconds since 1970 by the follower's clock. `None` before the first copy.
+    /// The copy has all writes before this time, in milliseconds since 1970 by the follower's
+    /// clock. `None` before the first copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of_ms: Option<u64>,
     /// Its position in the primary's log, if the driver has a log.
@@ -225,16 +234,19 @@ pub struct CopyReport {
     /// Whether its mover refuses the primary's data, because that does not continue its own.
     #[serde(skip_serializing_if = "is_default")]
     pub refuses_primary: bool,
-    /// Whether its mover also refuses an automatic rejoin, because no rule covers the loss of its files.
+    /// Whether its mover also refuses an automatic rejoin, because no rule covers the loss of its
+    /// files.
     #[serde(skip_serializing_if = "is_default")]
     pub awaits_owner: bool,
     /// Whether the primary's mover has answered this follower's mover in the last seconds.
     #[serde(skip_serializing_if = "is_default")]
     pub reaches_primary: bool,
-    /// Whether its last attempt failed only for files that kept changing, or its slow mover is still finishing a handover.
+    /// Whether its last attempt failed only for files that kept changing, or its slow mover is
+    /// still finishing a handover.
     #[serde(skip_serializing_if = "is_default")]
     pub is_busy: bool,
-    /// Whether the commits of this primary wait, because no follower of its synchronous set is connected.
+    /// Whether the commits of this primary wait, because no follower of its synchronous set is
+    /// connected.
     #[serde(skip_serializing_if = "is_default")]
     pub commits_wait: bool,
     /// Whether this primary has not yet stayed ready for half a minute.
@@ -243,7 +255,8 @@ pub struct CopyReport {
     /// Whether this primary has stayed ready for that long, also under an earlier operator.
     #[serde(skip_serializing_if = "is_default")]
     pub has_worked: bool,
-    /// Whether this primary has not become ready since it got its role, although it has had the time.
+    /// Whether this primary has not become ready since it got its role, although it has had the
+    /// time.
     #[serde(skip_serializing_if = "is_default")]
     pub never_started: bool,
     /// The position before which this primary has removed its log.
@@ -286,7 +299,8 @@ pub enum KeptFor {
 }
 
 impl CopyReport {
-    /// The report of a member that has saved its diverged database at `as_of`, in seconds since 1970.
+    /// The report of a member that has saved its diverged database at `as_of`, in seconds
+    /// since 1970.
     #[must_use]
     pub fn of_saved_database(as_of: u64) -> Self {
         let saved = OlderCopy {
@@ -300,7 +314,8 @@ impl CopyReport {
         }
     }
 
-    /// The report of a member with this database, and with the `volumes` beside it. The copy is only as good as its worse part.
+    /// The report of a member with this database, and with the `volumes` beside it. The copy is
+    /// only as good as its worse part.
     #[must_use]
     pub fn with_volumes(self, volumes: Self) -> Self {
         Self {
@@ -324,8 +339,8 @@ impl CopyReport {
         !self.is_current && (1..primary.log_start).contains(&self.position)
     }
 
-    /// Whether it has writes that the primary lacks. A promoted database reports the position at which its timeline began, or 0 after a
-    /// restart.
+    /// Whether it has writes that the primary lacks. A promoted database reports the position at
+    /// which its timeline began, or 0 after a restart.
     #[must_use]
     pub fn has_diverged(&self, primary: Option<&Self>) -> bool {
         let is_past_the_fork = |primary: &Self| {

@@ -1,5 +1,6 @@
-//! A member's description of itself, within the schema of the `Member` that mirrors it in every other cluster. A value outside that schema
-//! would be refused by API servers that its author never sees.
+//! A member's description of itself, within the schema of the `Member` that mirrors it in every
+//! other cluster. A value outside that schema would be refused by API servers that its author never
+//! sees.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,8 +69,8 @@ impl Attributes {
         }
     }
 
-    /// The value of a label of the `member` with that name and owner: a label that its owner set, or the built-in `hanse.dev/member`,
-    /// `owner`, `provider`, `region` or `jurisdiction`.
+    /// The value of a label of the `member` with that name and owner: a label that its owner set,
+    /// or the built-in `hanse.dev/member`, `owner`, `provider`, `region` or `jurisdiction`.
     #[must_use]
     pub fn label<'a>(
         &'a self,
@@ -138,7 +139,8 @@ pub enum DescriptionError {
 }
 
 impl Attributes {
-    /// Checks the limits and patterns of the `Member` CRD, so that every other cluster can mirror it.
+    /// Checks the limits and patterns of the `Member` CRD, so that every other cluster can mirror
+    /// it.
     pub fn check(&self) -> Result<(), DescriptionError> {
         for (field, value) in [("provider", &self.provider), ("region", &self.region)] {
             check_value(field, value)?;

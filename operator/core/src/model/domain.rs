@@ -28,7 +28,8 @@ impl FailureDomain {
         largest_first.find(|kind| *kind < self)
     }
 
-    /// The label of a member whose value is the name of its domain ([`crate::state::Member::label`]).
+    /// The label of a member whose value is the name of its domain
+    /// ([`crate::state::Member::label`]).
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {

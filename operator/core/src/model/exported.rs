@@ -7,7 +7,8 @@ use crate::{
     workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace},
 };
 
-/// The fields that an API server or a controller sets for one object in one cluster, by version and kind.
+/// The fields that an API server or a controller sets for one object in one cluster, by version and
+/// kind.
 const SET: [(&str, &str, &[&str]); 6] = [
     ("v1", "Service", &["/spec/healthCheckNodePort"]),
     ("v1", "PersistentVolumeClaim", &["/spec/volumeName"]),
@@ -21,7 +22,8 @@ const SET: [(&str, &str, &[&str]); 6] = [
     ("v1", "Namespace", &["/spec"]),
 ];
 
-/// The labels and annotations that an API server or a controller sets. An entry that ends with a slash stands for all keys with that prefix.
+/// The labels and annotations that an API server or a controller sets. An entry that ends with a
+/// slash stands for all keys with that prefix.
 const MARKS: [&str; 6] = [
     "batch.kubernetes.io/controller-uid",
     "batch.kubernetes.io/job-name",
@@ -31,7 +33,8 @@ const MARKS: [&str; 6] = [
     "topology.kubernetes.io/",
 ];
 
-/// The keys by which deployment tools track their objects. A tool that finds its key on an object of Hanse prunes that object, because the tool's files lack it.
+/// The keys by which deployment tools track their objects. A tool that finds its key on an object
+/// of Hanse prunes that object, because the tool's files lack it.
 const TOOLS: [&str; 5] = [
     "argocd.argoproj.io/instance",
     "argocd.argoproj.io/tracking-id",
@@ -40,10 +43,12 @@ const TOOLS: [&str; 5] = [
     "meta.helm.sh/",
 ];
 
-/// The first part of the name of the volume with which an API server gives a pod its service account token.
+/// The first part of the name of the volume with which an API server gives a pod its service
+/// account token.
 const TOKEN: &str = "kube-api-access-";
 
-/// Why an object is a controller's work, which each host gets from its own controllers; `None` if a user made it.
+/// Why an object is a controller's work, which each host gets from its own controllers; `None` if a
+/// user made it.
 #[must_use]
 pub fn maker(object: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -139,7 +144,8 @@ pub fn leave_out(object: &mut Value) -> Vec<String> {
     left
 }
 
-/// Whether a cluster chose the volume of a claim. The signs outlast a tool that cleans an export of its UID and status.
+/// Whether a cluster chose the volume of a claim. The signs outlast a tool that cleans an export of
+/// its UID and status.
 fn has_given_volume(claim: &Value) -> bool {
     // A provisioner names a volume after the UID of its claim.
     let volume = claim["spec"]["volumeName"].as_str().unwrap_or_default();
@@ -151,7 +157,8 @@ fn has_given_volume(claim: &Value) -> bool {
         && (is_provisioned || !annotations["pv.kubernetes.io/bound-by-controller"].is_null())
 }
 
-/// A note for each remaining field that fits only some clusters. Either an author wrote the field, or it is left from a cleaned export.
+/// A note for each remaining field that fits only some clusters. Either an author wrote the field,
+/// or it is left from a cleaned export.
 #[must_use]
 pub fn kept(object: &Value) -> Vec<String> {
     const PORT: &str = "that port free";
@@ -191,7 +198,8 @@ pub fn kept(object: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Takes out fields that an author can write too. In an exported object it was the cluster that set them.
+/// Takes out fields that an author can write too. In an exported object it was the cluster that set
+/// them.
 fn leave_out_set(object: &mut Value, kind: &str, left: &mut Vec<String>) {
     take(object, "/metadata/finalizers", left);
     for (version, name, fields) in SET {

@@ -1,7 +1,8 @@
 //! Consent: the workloads that a host's owner lets other owners run.
 //!
-//! Each [`Grant`] is evaluated twice. The planner reads the summary in the ledger, so that it plans no placement that would be refused. The
-//! host's operator reads its own `HostingPolicy` objects, and has the last word.
+//! Each [`Grant`] is evaluated twice. The planner reads the summary in the ledger, so that it plans
+//! no placement that would be refused. The host's operator reads its own `HostingPolicy` objects,
+//! and has the last word.
 
 mod fields;
 #[cfg(test)]
@@ -32,8 +33,8 @@ use crate::{
 
 pub use crate::workload::PodSecurity;
 
-/// The most grants of one member, over all its `HostingPolicy` objects. A longer list is rejected whole: a truncated list would permit
-/// something other than the policies say.
+/// The most grants of one member, over all its `HostingPolicy` objects. A longer list is rejected
+/// whole: a truncated list would permit something other than the policies say.
 pub const MAX_GRANTS: usize = 256;
 
 /// The most resources that a quota for guests limits; the CRD states the same bound.
@@ -184,8 +185,9 @@ pub struct Consent {
 
 /// Whether a member of `host` consents to `workload` with objects of `kinds`, and on which terms.
 ///
-/// An owner's own workloads need no grant on its own members and keep their namespace. For everyone else one single
-/// grant must cover all kinds; two that cover half each do not add up. The first covering grant in order decides.
+/// An owner's own workloads need no grant on its own members and keep their namespace. For everyone
+/// else one single grant must cover all kinds; two that cover half each do not add up. The first
+/// covering grant in order decides.
 pub fn consent(
     host: &OwnerName,
     grants: &[Grant],
@@ -202,7 +204,8 @@ pub fn consent(
     covering_grant(grants, workload, kinds).map(|(_, grant)| terms(grant, workload))
 }
 
-/// The first grant in order that covers a guest's `workload` with objects of `kinds`, with its place in the order.
+/// The first grant in order that covers a guest's `workload` with objects of `kinds`, with its
+/// place in the order.
 pub fn covering_grant<'a>(
     grants: &'a [Grant],
     workload: &WorkloadKey,
@@ -257,7 +260,8 @@ pub fn guest_namespaces(grants: &[Grant], workload: &WorkloadKey) -> BTreeSet<St
         .collect()
 }
 
-/// The namespace of a guest: `<owner>--<namespace>`, cut to a DNS label with a digest of the whole where it is longer.
+/// The namespace of a guest: `<owner>--<namespace>`, cut to a DNS label with a digest of the whole
+/// where it is longer.
 #[must_use]
 pub fn guest_namespace(workload: &WorkloadKey) -> String {
     use sha2::{Digest as _, Sha256};

@@ -1,11 +1,13 @@
-//! The health of a host's objects, by the rules of kstatus: an object is ready when its controller has seen its newest
-//! generation and reports it as ready; an object without a controller is ready once it exists.
+//! The health of a host's objects, by the rules of kstatus: an object is ready when its controller
+//! has seen its newest generation and reports it as ready; an object without a controller is ready
+//! once it exists.
 //!
-//! The rules follow the kstatus library of sigs.k8s.io/cli-utils. They add the status fields that kstatus ignores: minimum ready time,
-//! partitions, `OnDelete`, and the message of a container that does not start.
+//! The rules follow the kstatus library of sigs.k8s.io/cli-utils. They add the status fields that
+//! kstatus ignores: minimum ready time, partitions, `OnDelete`, and the message of a container that
+//! does not start.
 //!
-//! In `health/`: `kinds` and `jobs` (the built-in rules), `startup` (slow pods), `rules` (the author's rules), `pods` (the messages of pods), `stuck` (pods on an old
-//! template).
+//! In `health/`: `kinds` and `jobs` (the built-in rules), `startup` (slow pods), `rules` (the
+//! author's rules), `pods` (the messages of pods), `stuck` (pods on an old template).
 
 use serde_json::Value;
 
@@ -100,7 +102,8 @@ pub fn assess(object: &Value) -> Health {
     unsettled(object).unwrap_or_else(|| kinds::assess(object))
 }
 
-/// The cause for which the rule of its kind finds `object` progressing, unless the author's rules decide.
+/// The cause for which the rule of its kind finds `object` progressing, unless the author's rules
+/// decide.
 #[must_use]
 pub fn cause_of_wait(object: &Value, rules: &Rules) -> Cause {
     let by_kind = kinds::assess(object);
@@ -122,7 +125,8 @@ pub fn cause_in_pod(pod: &Value) -> Cause {
     }
 }
 
-/// Why the status of `object` says nothing: it is being deleted, or its controller has not seen its newest generation.
+/// Why the status of `object` says nothing: it is being deleted, or its controller has not seen its
+/// newest generation.
 fn unsettled(object: &Value) -> Option<Health> {
     if object.pointer("/metadata/deletionTimestamp").is_some() {
         return Some(Health::progressing("is being deleted"));
@@ -132,7 +136,8 @@ fn unsettled(object: &Value) -> Option<Health> {
     (observed < generation).then(|| Health::progressing(kinds::OUTDATED))
 }
 
-/// Whether later waves may begin: as [`Rules::assess`], and a Job must have succeeded and a load balancer must have an address.
+/// Whether later waves may begin: as [`Rules::assess`], and a Job must have succeeded and a load
+/// balancer must have an address.
 #[must_use]
 pub fn assess_awaited(object: &Value, rules: &Rules) -> Health {
     match rules.assess(object) {
@@ -158,8 +163,8 @@ pub enum End {
     },
 }
 
-/// How `object` has ended: a job, or a Pod whose containers are not started again. `None` for all others, and for a Pod that was
-/// taken from its node.
+/// How `object` has ended: a job, or a Pod whose containers are not started again. `None` for all
+/// others, and for a Pod that was taken from its node.
 #[must_use]
 pub fn end(object: &Value) -> Option<End> {
     let failed = || match kinds::assess(object) {
@@ -208,9 +213,10 @@ fn is_unbound(claim: &Value) -> bool {
 
 /// The report of a placement of this share with these objects.
 ///
-/// Ready replicas are summed over the objects that the share counts, each capped at its count. Without such objects, the whole share is
-/// ready once all objects are. If another controller scales an object, that controller's count applies. The message comes from the object
-/// that is furthest from ready.
+/// Ready replicas are summed over the objects that the share counts, each capped at its count.
+/// Without such objects, the whole share is ready once all objects are. If another controller
+/// scales an object, that controller's count applies. The message comes from the object that is
+/// furthest from ready.
 #[must_use]
 pub fn report(
     epoch: Epoch,
@@ -232,7 +238,8 @@ pub fn report(
             (None, Some(message)) => Health::failed(*message),
             (None, None) => Health::progressing("is not there yet"),
         };
-        // A pod that needs it is not ready before, and without one it may never be bound. Of a Job only this tells why it does nothing.
+        // A pod that needs it is not ready before, and without one it may never be bound. Of a Job
+        // only this tells why it does nothing.
         if !waits && id.group_kind.readiness() == Readiness::Claim && object.is_some_and(is_unbound)
         {
             if worst.1.is_empty() {
@@ -322,8 +329,8 @@ fn badness(phase: PlacementPhase) -> u8 {
     }
 }
 
-/// How many of its replicas are ready, at most `wanted`. A custom kind without a count of them has all of them ready when it
-/// is ready itself.
+/// How many of its replicas are ready, at most `wanted`. A custom kind without a count of them has
+/// all of them ready when it is ready itself.
 fn ready_of(object: &Value, wanted: u32, rules: &Rules) -> u32 {
     let counted = number(object, "/status/readyReplicas");
     let is_custom = GroupKind::of(object).is_custom();

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 pub use self::network::{InvalidNetwork, Network};
 use crate::workload::GroupKind;
 
-/// The `ServiceAccount` that the operator impersonates in a workload's namespace, and its `RoleBinding`. The account has no object, so
-/// Kubernetes issues no token for it.
+/// The `ServiceAccount` that the operator impersonates in a workload's namespace, and its
+/// `RoleBinding`. The account has no object, so Kubernetes issues no token for it.
 pub const APPLIER: &str = "hanse-applier";
 
 /// The name of the `ResourceQuota`, `LimitRange` and `NetworkPolicy` in a guest's namespace.
@@ -21,7 +21,8 @@ pub const GUEST_LIMITS: &str = "hanse-guest";
 /// The `NetworkPolicy` that lets a guest's fence sidecars reach the operators.
 pub const GUEST_FENCES: &str = "hanse-guest-fences";
 
-/// With the value `allowed`, this label lets the workloads of a namespace contain cluster-scoped objects.
+/// With the value `allowed`, this label lets the workloads of a namespace contain cluster-scoped
+/// objects.
 pub const CLUSTER_SCOPED_LABEL: &str = "hanse.dev/cluster-scoped";
 
 /// The prefix of the labels of Pod Security Admission.
@@ -33,7 +34,8 @@ pub const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// The settings of a host's administrator.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Isolation {
-    /// The `ClusterRole` to which [`APPLIER`] is bound. `None`: the operator applies with its own rights.
+    /// The `ClusterRole` to which [`APPLIER`] is bound. `None`: the operator applies with its own
+    /// rights.
     pub workload_role: Option<String>,
     /// The namespaces that need no [`CLUSTER_SCOPED_LABEL`]; `*` stands for all.
     pub cluster_scoped_from: BTreeSet<String>,
@@ -63,7 +65,8 @@ pub fn dns_rules() -> [Value; 2] {
     let ports =
         |port: u16| ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port}));
     let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
-    // A policy names the port of the pod, not of the Service. CoreDNS has these on OpenShift and Gardener.
+    // A policy names the port of the pod, not of the Service. CoreDNS has these on OpenShift and
+    // Gardener.
     let unprivileged = [5353, 8053].map(ports).concat();
     [
         json!({"ports": ports(53)}),
@@ -161,8 +164,8 @@ fn check_subject(subject: &Value, namespace: &str, is_guest: bool) -> Result<(),
     }
 }
 
-/// Checks a cluster-scoped object of a workload whose `namespace` the administrator has not allowed. Only that Namespace itself can pass.
-/// `current` has its labels in the host.
+/// Checks a cluster-scoped object of a workload whose `namespace` the administrator has not
+/// allowed. Only that Namespace itself can pass. `current` has its labels in the host.
 pub fn check_cluster_scoped(
     kind: &GroupKind,
     object: &Value,

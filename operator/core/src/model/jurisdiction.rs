@@ -1,9 +1,12 @@
 //! The nesting of jurisdictions, by which a member in `DE` is also in `EU`.
 //!
-//! There are only two rules: a subdivision `US-CA` is in its country `US` (ISO 3166-2), and a country is in the groups of the table below.
-//! Any other code contains only itself. The table grows with releases: an operator that does not know a group yet places no workload of that group in the group's countries.
+//! There are only two rules: a subdivision `US-CA` is in its country `US` (ISO 3166-2), and a
+//! country is in the groups of the table below. Any other code contains only itself. The table
+//! grows with releases: an operator that does not know a group yet places no workload of that group
+//! in the group's countries.
 //!
-//! Users may add their own [`Groups`]. Those groups never reach the ledger, where a workload names the countries.
+//! Users may add their own [`Groups`]. Those groups never reach the ledger, where a workload names
+//! the countries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +17,10 @@ pub const MAX_DOMICILE: usize = 32;
 
 /// Groups of countries, by the codes of ISO 3166-1, as of 2025-01-01.
 ///
-/// Sources: the treaties' lists of members: European Union <https://european-union.europa.eu/principles-countries-history/eu-countries_en>,
-/// European Economic Area <https://www.efta.int/eea>, EFTA <https://www.efta.int/about-efta/the-efta-states>.
+/// Sources: the treaties' lists of members: European Union
+/// <https://european-union.europa.eu/principles-countries-history/eu-countries_en>, European
+/// Economic Area <https://www.efta.int/eea>, EFTA
+/// <https://www.efta.int/about-efta/the-efta-states>.
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "EU",
@@ -92,14 +97,15 @@ impl Groups {
     }
 }
 
-/// Whether the law allows a workload with this domicile to be in a jurisdiction. Without a domicile it may be anywhere; an empty
-/// jurisdiction is in no domicile.
+/// Whether the law allows a workload with this domicile to be in a jurisdiction. Without a domicile
+/// it may be anywhere; an empty jurisdiction is in no domicile.
 #[must_use]
 pub fn allows(domicile: &BTreeSet<String>, jurisdiction: &str) -> bool {
     domicile.is_empty() || domicile.iter().any(|it| is_within(jurisdiction, it))
 }
 
-/// The domicile that allows the places which both domiciles allow. `None` if there is no such place.
+/// The domicile that allows the places which both domiciles allow. `None` if there is no such
+/// place.
 pub(crate) fn common(
     left: &BTreeSet<String>,
     right: &BTreeSet<String>,

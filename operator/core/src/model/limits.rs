@@ -1,4 +1,5 @@
-//! Fits the resources of Hanse's containers to the `LimitRanges` and the `ResourceQuotas` of a namespace, and to the `QoS` class of their pod.
+//! Fits the resources of Hanse's containers to the `LimitRanges` and the `ResourceQuotas` of a
+//! namespace, and to the `QoS` class of their pod.
 
 use serde_json::{Value, json};
 
@@ -223,8 +224,9 @@ impl NamespaceLimits {
     }
 }
 
-/// `wanted` with the resources that Hanse's containers have in the ready pods of `live`; `None` if nothing is to be kept. Without this, an
-/// upgrade of Hanse or a new quota would restart the application.
+/// `wanted` with the resources that Hanse's containers have in the ready pods of `live`; `None` if
+/// nothing is to be kept. Without this, an upgrade of Hanse or a new quota would restart the
+/// application.
 #[must_use]
 pub fn with_running_resources(wanted: &Value, live: &Value) -> Option<Value> {
     let pointer = GroupKind::of(wanted).pod_pointer()?;

@@ -1,6 +1,8 @@
 //! The reason for which a placement was created or removed.
 //!
-//! A reason is data: the planner orders by it, the leader counts failovers by it, and a status shows its `Display`. The ledger stores reasons, so variants and fields may be added and never renamed.
+//! A reason is data: the planner orders by it, the leader counts failovers by it, and a status
+//! shows its `Display`. The ledger stores reasons, so variants and fields may be added and never
+//! renamed.
 
 use std::fmt;
 
@@ -85,7 +87,8 @@ pub enum Reason {
         /// The ready replicas and the member's message, at most 200 characters.
         message: String,
     },
-    /// Some members have its objects ready without running it, and this one is, or is no longer, one of them.
+    /// Some members have its objects ready without running it, and this one is, or is no longer,
+    /// one of them.
     Standby,
     /// Its timetable asks for another number now.
     Timetable {
@@ -106,7 +109,8 @@ pub enum Reason {
     DataLost {
         /// The member of the former primary.
         member: MemberName,
-        /// The copy has all writes before this time, in milliseconds since 1970. `None` if there was no copy.
+        /// The copy has all writes before this time, in milliseconds since 1970. `None` if there
+        /// was no copy.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after_ms: Option<u64>,
     },

@@ -1,4 +1,5 @@
-//! A rehearsal starts the newest copy of a workload in an isolated namespace of a follower, beside production. [`Scene`] makes its objects.
+//! A rehearsal starts the newest copy of a workload in an isolated namespace of a follower, beside
+//! production. [`Scene`] makes its objects.
 
 mod database;
 mod names;
@@ -48,8 +49,10 @@ pub struct Progress {
     pub copy_time: Option<i64>,
     /// The seconds from the start until the application was ready.
     pub ready_seconds: Option<u32>,
-    /// The last lines of a container that has failed. They may have the application's data, so they stay out of the ledger.
+    /// The last lines of a container that has failed. They may have the application's data, so they
+    /// stay out of the ledger.
     pub output: String,
-    /// The result, once the namespace is removed. `Inconclusive` is a refusal, which says nothing about the copy.
+    /// The result, once the namespace is removed. `Inconclusive` is a refusal, which says nothing
+    /// about the copy.
     pub verdict: Option<Verdict>,
 }

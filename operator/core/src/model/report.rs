@@ -54,7 +54,8 @@ pub struct PlacementReport {
     /// That controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaled_by: Option<String>,
-    /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024 characters.
+    /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024
+    /// characters.
     pub message: String,
     /// The causes that the message names. A host below level 5 sends none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -74,12 +75,14 @@ pub struct PlacementReport {
     /// In the member of `spec.source`: the part of the application that the other members lack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncaptured: Option<Box<Uncaptured>>,
-    /// With `spec.source`: why a failover from or to this member would not work as specified, although its objects are applied.
+    /// With `spec.source`: why a failover from or to this member would not work as specified,
+    /// although its objects are applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unprepared: Option<Box<str>>,
 }
 
-/// Why the other members would not start the current version of a source's whole application. Each variant has the details in words.
+/// Why the other members would not start the current version of a source's whole application. Each
+/// variant has the details in words.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

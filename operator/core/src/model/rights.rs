@@ -1,4 +1,5 @@
-//! The RBAC rights that an operator needs for the kinds in workloads, and the chart values that grant them.
+//! The RBAC rights that an operator needs for the kinds in workloads, and the chart values that
+//! grant them.
 
 use crate::workload::GroupKind;
 
@@ -12,8 +13,8 @@ const OPERATOR_GROUPS: [&str; 4] = [
 
 /// The verbs that an operator must have on a kind in the whole cluster.
 ///
-/// Watches span all namespaces, while an administrator may grant writes namespace by namespace. The right to watch says nothing about
-/// pods: every operator has it.
+/// Watches span all namespaces, while an administrator may grant writes namespace by namespace. The
+/// right to watch says nothing about pods: every operator has it.
 #[must_use]
 pub fn cluster_wide_verbs(kind: &GroupKind, is_namespaced: bool) -> &'static [&'static str] {
     let is_pod = kind.group.is_empty() && kind.kind == "Pod";
@@ -24,7 +25,8 @@ pub fn cluster_wide_verbs(kind: &GroupKind, is_namespaced: bool) -> &'static [&'
     }
 }
 
-/// Names the kinds that an operator may not apply, and the chart values that allow them. `None` without any.
+/// Names the kinds that an operator may not apply, and the chart values that allow them. `None`
+/// without any.
 pub fn missing<'a>(kinds: impl IntoIterator<Item = &'a GroupKind>) -> Option<String> {
     let (mut of_operators, mut others) = (Vec::new(), Vec::new());
     let mut has_only_roles = true;
@@ -56,8 +58,9 @@ pub fn missing<'a>(kinds: impl IntoIterator<Item = &'a GroupKind>) -> Option<Str
         .then(|| format!("its operator lacks RBAC rights for {}", parts.join(" and ")))
 }
 
-/// Whether `spec.adopt` alone takes over an existing object of this kind. An object of any other kind must consent by an annotation: a
-/// workload's author does not have the operator's rights over Secrets, accounts and policies.
+/// Whether `spec.adopt` alone takes over an existing object of this kind. An object of any other
+/// kind must consent by an annotation: a workload's author does not have the operator's rights over
+/// Secrets, accounts and policies.
 #[must_use]
 pub fn is_adoptable_without_consent(kind: &GroupKind) -> bool {
     kind.is_adoptable()

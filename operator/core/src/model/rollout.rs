@@ -1,4 +1,5 @@
-//! Staged rollouts: the ledger's record of a rollout, a host's part in it, and the owner's requests.
+//! Staged rollouts: the ledger's record of a rollout, a host's part in it, and the owner's
+//! requests.
 //!
 //! ```text
 //!  edit ─► the ledger opens a stage ─► its hosts apply the revision and run the gates ─► each signs a verdict
@@ -6,7 +7,8 @@
 //!                  └───────────────── all have passed ◄───────────────────────────────────────┴─► failed: rollback or pause
 //! ```
 //!
-//! Neither the leader nor the home drives a rollout. [`Soak`] turns a host's checks into a verdict, and [`gates`] has these checks.
+//! Neither the leader nor the home drives a rollout. [`Soak`] turns a host's checks into a verdict,
+//! and [`gates`] has these checks.
 
 pub mod gates;
 mod soak;
@@ -141,8 +143,9 @@ pub struct RevisionReport {
     pub gate: String,
 }
 
-/// An owner's request. Its JSON is the value of the annotation `hanse.dev/rollout`. `attempt` and `stage` are as the user saw them in
-/// `status.rollout`, so a request never applies to a later rollout.
+/// An owner's request. Its JSON is the value of the annotation `hanse.dev/rollout`. `attempt` and
+/// `stage` are as the user saw them in `status.rollout`, so a request never applies to a later
+/// rollout.
 #[allow(missing_docs, reason = "the sentences above name the fields")]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -150,23 +153,27 @@ pub struct RevisionReport {
 pub enum Steering {
     /// Opens no further stage.
     Pause { attempt: Epoch },
-    /// Ends a pause, approves the waiting stage, or ends the soak of the open stage. `stage` counts from 1.
+    /// Ends a pause, approves the waiting stage, or ends the soak of the open stage. `stage` counts
+    /// from 1.
     Promote { attempt: Epoch, stage: u32 },
     /// Makes the newest revision stable in all hosts at once.
     PromoteFully { attempt: Epoch },
     /// Begins again at the first stage.
     Retry { attempt: Epoch },
-    /// Makes an earlier revision stable in all hosts at once. The default is the stable revision during a rollout, and else its predecessor.
+    /// Makes an earlier revision stable in all hosts at once. The default is the stable revision
+    /// during a rollout, and else its predecessor.
     Undo {
         attempt: Epoch,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         revision: Option<u32>,
     },
-    /// Replaces the pods of all Deployments, `StatefulSet`s and `DaemonSet`s by a rolling update. It needs no `spec.rollout`.
+    /// Replaces the pods of all Deployments, `StatefulSet`s and `DaemonSet`s by a rolling update.
+    /// It needs no `spec.rollout`.
     Restart,
     /// Deletes one pod in one member. It needs no `spec.rollout`.
     RestartPod { member: MemberName, pod: String },
-    /// Moves the workload off `member`, and back after `seconds`. It needs no `spec.rollout`, and replaces an earlier request.
+    /// Moves the workload off `member`, and back after `seconds`. It needs no `spec.rollout`, and
+    /// replaces an earlier request.
     Drill { member: MemberName, seconds: u32 },
     /// Records the result of the drill that left `member`.
     JudgeDrill {
@@ -179,9 +186,11 @@ pub enum Steering {
         seconds: u32,
         verdict: Verdict,
     },
-    /// Records that Helm has begun this upgrade in the source, so that its hooks may migrate the data.
+    /// Records that Helm has begun this upgrade in the source, so that its hooks may migrate the
+    /// data.
     BeginUpgrade { member: MemberName, revision: u32 },
-    /// Records that the workload has the version that the source runs after the upgrade to `revision`.
+    /// Records that the workload has the version that the source runs after the upgrade to
+    /// `revision`.
     EndUpgrade { revision: u32 },
     /// Records that the source has handed the objects to its tool, after this number of takeovers.
     ConfirmTakeover { takeovers: u32 },
@@ -194,7 +203,8 @@ pub enum Steering {
     /// Records the age of the objects that the source is about to capture.
     #[doc(hidden)]
     NoteCapture { watermark: Box<Watermark> },
-    /// Has the source make its missing objects again from the last capture. It brings back a deleted workload that has a kept copy.
+    /// Has the source make its missing objects again from the last capture. It brings back a
+    /// deleted workload that has a kept copy.
     Restore,
     /// Records that the source has made these objects, as the entry `asked` has ordered.
     #[doc(hidden)]
@@ -202,8 +212,8 @@ pub enum Steering {
         asked: Epoch,
         watermark: Box<Watermark>,
     },
-    /// The source of a deleted workload still has the application and its data, so no member needs to keep a copy. `removal` is the epoch
-    /// of the source's own removal.
+    /// The source of a deleted workload still has the application and its data, so no member needs
+    /// to keep a copy. `removal` is the epoch of the source's own removal.
     #[doc(hidden)]
     ReleaseCopies { removal: Epoch },
 }
@@ -243,7 +253,8 @@ pub struct Rehearsal {
     pub failure: Option<String>,
 }
 
-/// The facts about a workload's recovery that its owner's members have recorded. No plan depends on them.
+/// The facts about a workload's recovery that its owner's members have recorded. No plan depends on
+/// them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -261,13 +272,15 @@ pub struct Records {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watermark: Option<Arc<Watermark>>,
-    /// The entry that asked for a restore of its source, until the source has confirmed that restore.
+    /// The entry that asked for a restore of its source, until the source has confirmed that
+    /// restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<Epoch>,
     /// The members that were told to keep their copies at its deletion.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub keepers: BTreeSet<MemberName>,
-    /// Whether it was stored below level 6, when a renamed namespace did not count against its protection.
+    /// Whether it was stored below level 6, when a renamed namespace did not count against its
+    /// protection.
     #[serde(skip_serializing_if = "is_default")]
     pub may_be_renamed: bool,
     /// Why its last drill with a result has failed, unless a rehearsal has passed since.
@@ -283,7 +296,8 @@ pub struct Upgrade {
     pub member: MemberName,
     /// Helm's revision.
     pub revision: u32,
-    /// The start of the first upgrade since the last capture, in seconds since 1970 by the leader's clock.
+    /// The start of the first upgrade since the last capture, in seconds since 1970 by the leader's
+    /// clock.
     pub since: i64,
 }
 
@@ -327,7 +341,8 @@ impl Progress {
         }
     }
 
-    /// The record of the next attempt. A primary that may have migrated its files does not wait for an approval on the stable revision.
+    /// The record of the next attempt. A primary that may have migrated its files does not wait for
+    /// an approval on the stable revision.
     pub(crate) fn again(&self, newest: &WorkloadSpec, attempt: Epoch) -> Self {
         Self {
             approved: self.may_have_migrated(newest).into(),
@@ -335,7 +350,8 @@ impl Progress {
         }
     }
 
-    /// Whether the primary of copied volumes runs the revision under test, and no failure takes that revision back.
+    /// Whether the primary of copied volumes runs the revision under test, and no failure takes
+    /// that revision back.
     fn may_have_migrated(&self, newest: &WorkloadSpec) -> bool {
         newest.data.is_some()
             && !newest.has_database()

@@ -1,7 +1,7 @@
 //! Selects members by their labels and taints, as Kubernetes selects the nodes of a pod.
 //!
-//! Besides its owner's labels, each member has built-in labels ([`crate::state::Member::label`]), so that one rule serves for names,
-//! owners, locations and labels.
+//! Besides its owner's labels, each member has built-in labels ([`crate::state::Member::label`]),
+//! so that one rule serves for names, owners, locations and labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +90,8 @@ pub(crate) fn contradiction<'a>(
     })
 }
 
-/// A selector of members by their labels, built-in labels included. All its parts must match. Users write its JSON.
+/// A selector of members by their labels, built-in labels included. All its parts must match. Users
+/// write its JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Labelled {

@@ -1,5 +1,6 @@
-//! The decisions about an application that another tool deploys: [`Selection`] turns its live objects into manifests, [`Hold`] stops its
-//! pods and [`Admission`] gives them fences, both without a change of these objects. [`Prerequisite`]s stay outside the manifests.
+//! The decisions about an application that another tool deploys: [`Selection`] turns its live
+//! objects into manifests, [`Hold`] stops its pods and [`Admission`] gives them fences, both
+//! without a change of these objects. [`Prerequisite`]s stay outside the manifests.
 
 mod admission;
 mod backoff;

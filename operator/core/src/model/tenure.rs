@@ -109,12 +109,14 @@ pub struct Tenure {
     pub epoch: Epoch,
     /// The terms that the host is told.
     pub offered: Terms,
-    /// The terms that bind the ledger. They cover all terms that were offered since the host's last confirmation.
+    /// The terms that bind the ledger. They cover all terms that were offered since the host's last
+    /// confirmation.
     pub binding: Terms,
     /// Whether the host has yet to confirm `offered`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_pending: bool,
-    /// The former hosts that confirmed no stop, until this host has confirmed that its promises to them have run out.
+    /// The former hosts that confirmed no stop, until this host has confirmed that its promises to
+    /// them have run out.
     #[serde(default, skip_serializing_if = "is_default")]
     pub predecessors: BTreeSet<MemberName>,
     /// Whether the owner has suspended the automatic failover.
@@ -152,7 +154,8 @@ impl Tenure {
 pub struct TenureOrders {
     /// The ledger's record.
     pub tenure: Tenure,
-    /// The longest grace period that a predecessor's pods may have, in seconds; `None` if its fences stop them at once.
+    /// The longest grace period that a predecessor's pods may have, in seconds; `None` if its
+    /// fences stop them at once.
     pub grace: Option<u32>,
     /// Whether its pods have fences.
     pub has_fences: bool,

@@ -1,7 +1,8 @@
 //! The addresses that a host name leads to.
 //!
-//! Hosts sign their [`Endpoint`]s. The leader joins them into a [`Routed`] row for each workload. A name server verifies the row,
-//! [chooses](Routed::choose) the hosts, and answers from its [`Directory`].
+//! Hosts sign their [`Endpoint`]s. The leader joins them into a [`Routed`] row for each workload. A
+//! name server verifies the row, [chooses](Routed::choose) the hosts, and answers from its
+//! [`Directory`].
 
 mod challenges;
 mod directory;

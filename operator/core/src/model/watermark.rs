@@ -1,4 +1,5 @@
-//! The watermark that says how new a source's objects were at a capture. The ledger stores it, so that a source that returns from a backup is recognised as outdated.
+//! The watermark that says how new a source's objects were at a capture. The ledger stores it, so
+//! that a source that returns from a backup is recognised as outdated.
 
 use std::collections::BTreeMap;
 
@@ -90,7 +91,8 @@ impl Watermark {
         is_bounded.then_some(()).ok_or("the watermark is too large")
     }
 
-    /// Whether Helm has deployed since the `earlier` watermark, by an upgrade, a rollback or a new install.
+    /// Whether Helm has deployed since the `earlier` watermark, by an upgrade, a rollback or a new
+    /// install.
     fn is_deployed_since(&self, earlier: &Self) -> bool {
         match (self.helm, earlier.helm) {
             (Some(now), Some(before)) => {
@@ -156,7 +158,8 @@ impl Watermark {
         marks.is_some_and(|(now, before)| now.created != before.created)
     }
 
-    /// Whether both are about the same objects and the same revision of Helm, so that only their counters may differ.
+    /// Whether both are about the same objects and the same revision of Helm, so that only their
+    /// counters may differ.
     #[must_use]
     pub fn has_objects_of(&self, other: &Self) -> bool {
         let births = |(title, mark): (&String, &Mark)| (title.clone(), mark.created);
@@ -168,7 +171,8 @@ impl Watermark {
                 .eq(other.objects.iter().map(births))
     }
 
-    /// Whether a live object has replaced the captured object of its name, or is an earlier state of that object.
+    /// Whether a live object has replaced the captured object of its name, or is an earlier state
+    /// of that object.
     #[must_use]
     pub fn is_replaced_by(&self, live: &Value) -> bool {
         let now = Mark::of(live);

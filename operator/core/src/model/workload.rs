@@ -1,9 +1,11 @@
 //! A workload as the ledger stores it: its manifests, its replica counts and its placement rules.
 //!
-//! Only [`WorkloadSpec::new`] creates a `WorkloadSpec`, and checks every rule that needs no cluster. So code that holds a specification need not check whether a manifest has a kind or a replica count fits the mode.
+//! Only [`WorkloadSpec::new`] creates a `WorkloadSpec`, and checks every rule that needs no
+//! cluster. So code that holds a specification need not check whether a manifest has a kind or a
+//! replica count fits the mode.
 //!
-//! Each file in `workload/` adds one aspect. Start with `manifest` (one object), `kinds` (the facts about each kind), `share` (replicas by
-//! object) and `check` (validation).
+//! Each file in `workload/` adds one aspect. Start with `manifest` (one object), `kinds` (the facts
+//! about each kind), `share` (replicas by object) and `check` (validation).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -142,8 +144,8 @@ pub use wave::{LAST_PASSIVE_WAVE, LAST_WAVE, STOP_ANNOTATION, WAVE_ANNOTATION};
 /// The most manifests one workload may carry; the CRD states the same bound.
 pub const MAX_MANIFESTS: usize = 256;
 
-/// The largest specification, in bytes of JSON. It must fit one command (1 MiB) with room for the envelope, and etcd
-/// refuses objects above 1.5 MiB anyway.
+/// The largest specification, in bytes of JSON. It must fit one command (1 MiB) with room for the
+/// envelope, and etcd refuses objects above 1.5 MiB anyway.
 pub const MAX_SPEC_BYTES: usize = 900 * 1024;
 
 /// The most members that may have a workload ready without running it.
@@ -185,8 +187,8 @@ impl Scales {
 pub struct PlacementRules {
     /// How replicas are spread over members.
     pub mode: Mode,
-    /// Replicas in all (`Divided`) or per member (`Duplicated`) of the object that scales; `None` takes the manifests' own
-    /// numbers. Zero is for all objects.
+    /// Replicas in all (`Divided`) or per member (`Duplicated`) of the object that scales; `None`
+    /// takes the manifests' own numbers. Zero is for all objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u32>,
     /// How many there are instead from some times on.
@@ -210,7 +212,8 @@ pub struct PlacementRules {
     /// Which members it goes to first. The first rule that tells two apart decides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prefer: Vec<Preference>,
-    /// How many replicas members get in relation to others. The first rule that accepts a member is for it; without one its weight is 1.
+    /// How many replicas members get in relation to others. The first rule that accepts a member is
+    /// for it; without one its weight is 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weights: Vec<Weight>,
     /// The weights of members without such a rule.
@@ -228,14 +231,15 @@ pub struct PlacementRules {
     /// Until then it may also move because its owner asks for it: in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance_until: Option<i64>,
-    /// How many replicas may move for evenness within an hour, 1 to [`MAX_MOVES`]; `None` for any number.
+    /// How many replicas may move for evenness within an hour, 1 to [`MAX_MOVES`]; `None` for any
+    /// number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moves_per_hour: Option<u32>,
     /// The taints that keep it from no member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
-    /// The kind of failure domain of which the loss of any one must be survived, and of all smaller kinds; `None` for clusters.
-    /// It moves nothing: whether it holds is reported.
+    /// The kind of failure domain of which the loss of any one must be survived, and of all smaller
+    /// kinds; `None` for clusters. It moves nothing: whether it holds is reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survive: Option<FailureDomain>,
     /// In how many domains it runs, and how evenly.
@@ -311,7 +315,8 @@ pub struct WorkloadSpec {
     /// How important it is among the workloads of its owner.
     #[serde(default, skip_serializing_if = "is_default")]
     pub priority: i32,
-    /// Whether replicas of it may be taken away for workloads of the same owner that are more important and have room nowhere.
+    /// Whether replicas of it may be taken away for workloads of the same owner that are more
+    /// important and have room nowhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub preemptible: bool,
     /// When its objects are healthy, where their kinds do not say it.
@@ -320,8 +325,8 @@ pub struct WorkloadSpec {
     /// Its ties to the other workloads of the same chart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bundle: Option<Box<Bundle>>,
-    /// The level whose placement rules apply. The author's operator sets it with an edit, so an upgrade moves nothing. It is not
-    /// part of the [digest](Self::digest).
+    /// The level whose placement rules apply. The author's operator sets it with an edit, so an
+    /// upgrade moves nothing. It is not part of the [digest](Self::digest).
     #[serde(default, skip_serializing_if = "Level::is_first")]
     pub edition: Level,
     /// The values of its Secrets. They are not part of the digest either.
@@ -350,8 +355,8 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl WorkloadSpec {
-    /// Checks everything about a specification that can be known without a cluster. `namespace` is that of the
-    /// `FederatedWorkload`.
+    /// Checks everything about a specification that can be known without a cluster. `namespace` is
+    /// that of the `FederatedWorkload`.
     pub fn new(
         manifests: Vec<Value>,
         placement: PlacementRules,
@@ -362,7 +367,8 @@ impl WorkloadSpec {
         Ok(spec)
     }
 
-    /// As [`new`](Self::new) without [`check`](Self::check), for a caller that sets more fields first.
+    /// As [`new`](Self::new) without [`check`](Self::check), for a caller that sets more fields
+    /// first.
     pub fn unchecked(manifests: Vec<Value>, placement: PlacementRules) -> Result<Self, SpecError> {
         let manifests = manifests
             .into_iter()
@@ -392,8 +398,8 @@ impl WorkloadSpec {
         })
     }
 
-    /// The replicas the workload wants of each of its objects that scales: in all (`Divided`, `Single`) or on each member
-    /// (`Duplicated`).
+    /// The replicas the workload wants of each of its objects that scales: in all (`Divided`,
+    /// `Single`) or on each member (`Duplicated`).
     #[must_use]
     pub fn counts(&self) -> Share {
         self.counts_with(None)
@@ -430,7 +436,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// The replicas of one object: from the placement, or else its autoscaler, or else its manifest.
+    /// The replicas of one object: from the placement, or else its autoscaler, or else its
+    /// manifest.
     pub(crate) fn count_of(&self, manifest: &Manifest, replicas: Option<u32>) -> u32 {
         let scales = self.placement.scales.as_ref();
         let autoscaler = self.autoscaler_of(&manifest.id());
@@ -520,7 +527,8 @@ impl WorkloadSpec {
         written.chain(self.data_kinds()).collect()
     }
 
-    /// The kinds that a host must serve, each with its version. Kinds that the workload itself defines are left out.
+    /// The kinds that a host must serve, each with its version. Kinds that the workload itself
+    /// defines are left out.
     #[must_use]
     pub fn kinds_needed(&self) -> BTreeSet<VersionedKind> {
         let defined = self.manifests.iter().filter_map(Manifest::defines);
@@ -537,7 +545,8 @@ impl WorkloadSpec {
             .collect()
     }
 
-    /// The JSON that stands for this specification everywhere: same specification, same bytes (object keys are sorted).
+    /// The JSON that stands for this specification everywhere: same specification, same bytes
+    /// (object keys are sorted).
     #[must_use]
     pub fn canonical(&self) -> String {
         let written = serde_json::to_string(self).unwrap_or_default();

@@ -55,7 +55,8 @@ pub fn ancestors(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(name), |it| Some(it.split_once('.')?.1))
 }
 
-/// Whether `name` is a host name of RFC 1123, in lower case, with at least two labels and no final dot.
+/// Whether `name` is a host name of RFC 1123, in lower case, with at least two labels and no final
+/// dot.
 #[must_use]
 pub fn is_host_name(name: &str) -> bool {
     let is_label = |label: &str| {
@@ -68,8 +69,9 @@ pub fn is_host_name(name: &str) -> bool {
     name.len() <= 253 && name.contains('.') && name.split('.').all(is_label)
 }
 
-/// The default name of `member` as a name server of `zone`. It lies in the parent zone, so it resolves only if the parent's administrator
-/// adds it. `None` directly below a top-level domain or the like of `co.uk`, where any party could register it.
+/// The default name of `member` as a name server of `zone`. It lies in the parent zone, so it
+/// resolves only if the parent's administrator adds it. `None` directly below a top-level domain or
+/// the like of `co.uk`, where any party could register it.
 #[must_use]
 pub fn default_name_server(member: &str, zone: &str) -> Option<String> {
     let (_, parent) = zone.split_once('.')?;

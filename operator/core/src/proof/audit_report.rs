@@ -50,7 +50,8 @@ impl AuditReport {
         }
     }
 
-    /// Checks that every signature holds, and that the signers are most voters of `kept` or most of their successors.
+    /// Checks that every signature holds, and that the signers are most voters of `kept` or most of
+    /// their successors.
     pub fn verify(&self, kept: &SignedCheckpoint) -> Result<(), String> {
         kept.check(None).map_err(|error| error.to_string())?;
         let (federation, known) = (&self.federation, kept.checkpoint.federation);

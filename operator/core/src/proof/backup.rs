@@ -1,7 +1,7 @@
 //! The ledger as one verifiable file, which a running operator writes.
 //!
-//! The file is a header line of JSON, and the state in the encoding of snapshots. A majority of the voters has signed it, if they answered
-//! in time.
+//! The file is a header line of JSON, and the state in the encoding of snapshots. A majority of the
+//! voters has signed it, if they answered in time.
 
 use std::{
     collections::BTreeSet,
@@ -139,7 +139,8 @@ impl Backup {
         Ok(file)
     }
 
-    /// Reads one backup from `input`, and does not wait for the end of the stream: the output of `kubectl exec` does not always end.
+    /// Reads one backup from `input`, and does not wait for the end of the stream: the output of
+    /// `kubectl exec` does not always end.
     pub fn receive(mut input: impl BufRead) -> io::Result<Vec<u8>> {
         let mut file = Vec::new();
         input.read_until(b'\n', &mut file)?;
@@ -151,15 +152,16 @@ impl Backup {
         Ok(file)
     }
 
-    /// Reads a file that [`write`](Self::write) has made. `known` is the newest level that this build knows.
+    /// Reads a file that [`write`](Self::write) has made. `known` is the newest level that this
+    /// build knows.
     pub fn read(file: &[u8], known: Level) -> Result<Self, BackupError> {
         let (head, content) = Head::read(file)?;
         let state = State::decode(content, known)?;
         Ok(Self { head, state })
     }
 
-    /// The members that signed this file's history, members and assignments. The keys come from the file, so this proves integrity and not
-    /// identity.
+    /// The members that signed this file's history, members and assignments. The keys come from the
+    /// file, so this proves integrity and not identity.
     pub fn signers(&self) -> Result<BTreeSet<MemberName>, UnsignedError> {
         let signed = self.head.signed.as_ref().ok_or(UnsignedError::Unsigned)?;
         signed.check(None)?;

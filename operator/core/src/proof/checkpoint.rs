@@ -1,17 +1,20 @@
-//! Checkpoints that a majority of the voters signs, so that no leader can tell members different things.
+//! Checkpoints that a majority of the voters signs, so that no leader can tell members different
+//! things.
 //!
-//! A member receives its slice from one voter, the leader. The leader cannot forge signatures, but it could withhold a removal, invent a
-//! placement, or show some members another history. So each voter periodically signs a [`Checkpoint`] of its own replica: the chain head
-//! after an entry, the members, and each member's assignment. With a majority of signatures it is a [`SignedCheckpoint`]. The leader
-//! forwards it with a [`Path`], by which a member finds its own assignment in it.
+//! A member receives its slice from one voter, the leader. The leader cannot forge signatures, but
+//! it could withhold a removal, invent a placement, or show some members another history. So each
+//! voter periodically signs a [`Checkpoint`] of its own replica: the chain head after an entry, the
+//! members, and each member's assignment. With a majority of signatures it is a
+//! [`SignedCheckpoint`]. The leader forwards it with a [`Path`], by which a member finds its own
+//! assignment in it.
 //!
 //! ```text
 //!  State ──► Assignments ──► Tree ──► Checkpoint ──► signatures ──► SignedCheckpoint + Path ──► Told
 //!           (a digest of each member's)                              Slice at that entry ───────┘
 //! ```
 //!
-//! A colluding majority can still sign anything, but cannot deny it: any member that kept a checkpoint can show two checkpoints that contradict each
-//! other.
+//! A colluding majority can still sign anything, but cannot deny it: any member that kept a
+//! checkpoint can show two checkpoints that contradict each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +39,8 @@ pub use told::{Told, told};
 pub struct Checkpoint {
     /// Which federation.
     pub federation: FederationId,
-    /// The first entry of the ledger since it last went on without a majority of its voters; 0 if it never did.
+    /// The first entry of the ledger since it last went on without a majority of its voters; 0 if
+    /// it never did.
     pub since: u64,
     /// The index of the entry.
     pub index: u64,
@@ -193,7 +197,8 @@ impl SignedCheckpoint {
         self.signatures.retain(|key, _| signers.contains(key));
     }
 
-    /// Checks that most voters signed it, and that it does not contradict `kept`, which the caller has believed before.
+    /// Checks that most voters signed it, and that it does not contradict `kept`, which the caller
+    /// has believed before.
     pub fn check(&self, kept: Option<&Self>) -> Result<(), CheckpointError> {
         let signers = self.signers();
         let now = &self.checkpoint;

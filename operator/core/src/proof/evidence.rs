@@ -1,4 +1,5 @@
-//! The report for an auditor: the members that hold any part of a workload, signed by a majority of the voters.
+//! The report for an auditor: the members that hold any part of a workload, signed by a majority of
+//! the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use crate::{
     state::{Member, MemberAttestation, State, Workload},
 };
 
-/// The ledger's knowledge of where one workload is. Voters sign the hash of its JSON, so a new field must be left out at its default.
+/// The ledger's knowledge of where one workload is. Voters sign the hash of its JSON, so a new
+/// field must be left out at its default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

@@ -1,7 +1,8 @@
 //! The keys by which a host knows each owner, without trusting its leader.
 //!
-//! A host keeps the first keys that it saw of each owner, and accepts a further key only with [`Voucher`]s that lead there. That trusts a
-//! key on first use, and a voucher does not expire. So from [`Level::TRUST`] on, a host asks a majority of the voters instead
+//! A host keeps the first keys that it saw of each owner, and accepts a further key only with
+//! [`Voucher`]s that lead there. That trusts a key on first use, and a voucher does not expire. So
+//! from [`Level::TRUST`] on, a host asks a majority of the voters instead
 //! ([`Statement::Author`](crate::statement::Statement::Author)).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,11 +21,13 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KnownOwners {
-    /// Whether the federation had [`Level::VOUCHERS`] at the last [`meet`](Self::meet). Before that level, no member has a voucher.
+    /// Whether the federation had [`Level::VOUCHERS`] at the last [`meet`](Self::meet). Before that
+    /// level, no member has a voucher.
     vouched: bool,
     /// By owner.
     keys: BTreeMap<OwnerName, BTreeSet<PublicKey>>,
-    /// The first entry at which this member saw [`Level::TRUST`]. No leader can talk it back to the rules before.
+    /// The first entry at which this member saw [`Level::TRUST`]. No leader can talk it back to the
+    /// rules before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     strict_since: Option<u64>,
     /// The addresses of the voters, as most voters last certified them.
@@ -63,7 +66,8 @@ impl KnownOwners {
         self.keys.entry(owner.clone()).or_default().insert(key);
     }
 
-    /// Learns the first keys of new owners. From [`Level::TRUST`] on a slice adds no key, and removes the revoked and rotated keys.
+    /// Learns the first keys of new owners. From [`Level::TRUST`] on a slice adds no key, and
+    /// removes the revoked and rotated keys.
     pub fn meet(&mut self, slice: &Slice) {
         if slice.federation.level >= Level::TRUST || self.strict_since.is_some() {
             // A newcomer has believed nothing under the rules before.
@@ -110,7 +114,8 @@ impl KnownOwners {
         keys.is_some_and(|keys| keys.contains(key))
     }
 
-    /// Accepts the newcomers of `vouchers`, oldest first, as clusters of `owner`. The newcomers before an invalid voucher stay accepted.
+    /// Accepts the newcomers of `vouchers`, oldest first, as clusters of `owner`. The newcomers
+    /// before an invalid voucher stay accepted.
     pub fn accept(
         &mut self,
         federation: &FederationId,

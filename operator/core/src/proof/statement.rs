@@ -1,6 +1,8 @@
 //! Facts about the ledger that a member does not take from the leader alone.
 //!
-//! Before a member deletes data, accepts a new author or hands out a key, it sends a [`Statement`] and a nonce to the leader. Each voter signs both if the statement holds in its own replica, where every command was checked against its owner's signature.
+//! Before a member deletes data, accepts a new author or hands out a key, it sends a [`Statement`]
+//! and a nonce to the leader. Each voter signs both if the statement holds in its own replica,
+//! where every command was checked against its owner's signature.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +61,8 @@ pub enum Statement {
         circle: Box<CircleRef>,
         digest: Digest,
     },
-    /// `key` is the key of an allowed member with a placement of `workload`, or with a removal that is not idle.
+    /// `key` is the key of an allowed member with a placement of `workload`, or with a removal that
+    /// is not idle.
     Hosts {
         workload: WorkloadKey,
         key: PublicKey,

@@ -1,5 +1,5 @@
-//! A member's questions to the leader: explanations, simulations, history and vouchers. A question changes nothing, and its answer covers
-//! only the workloads of the asking owner.
+//! A member's questions to the leader: explanations, simulations, history and vouchers. A question
+//! changes nothing, and its answer covers only the workloads of the asking owner.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -87,7 +87,8 @@ pub enum Question {
     },
 }
 
-/// A question that an operator asks for itself. It costs the leader no plan, so it does not wait behind a [`Question`].
+/// A question that an operator asks for itself. It costs the leader no plan, so it does not wait
+/// behind a [`Question`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Lookup {
@@ -174,7 +175,8 @@ pub enum Answer {
         /// By member, team and resource.
         rows: Vec<UsageRow>,
     },
-    /// To [`Question::Evidence`]. The leader sends it unsigned, and the member's operator adds the voters' signatures.
+    /// To [`Question::Evidence`]. The leader sends it unsigned, and the member's operator adds the
+    /// voters' signatures.
     Reported {
         /// The report.
         report: Box<AuditReport>,
@@ -198,11 +200,13 @@ pub enum Answer {
 pub enum Reply {
     /// The answer.
     Answer(Answer),
-    /// Members have to answer it: the part that each would run, or `None` for one that would give up its part.
+    /// Members have to answer it: the part that each would run, or `None` for one that would give
+    /// up its part.
     Ask(BTreeMap<MemberName, Option<Trial>>),
 }
 
-/// Replies to a question of `asker`. `shortages` are the workloads that would lack room after a loss.
+/// Replies to a question of `asker`. `shortages` are the workloads that would lack room after a
+/// loss.
 #[must_use]
 pub fn reply(
     state: &State,

@@ -1,11 +1,13 @@
-//! Reads a workload's pods, Events and logs in a host of any owner, without a credential for that host.
+//! Reads a workload's pods, Events and logs in a host of any owner, without a credential for that
+//! host.
 //!
 //! ```text
 //!  plugin ─ Inspection ─► own operator ─ SignedRequest ─► leader ─► host ─ Reply, encrypted for the plugin ─► the same way back
 //! ```
 //!
-//! The plugin makes a key for each command, so no member and no API server on the way can read a [`Response`]. The signatures keep the
-//! leader from replacing that key, and from inventing a response. Nothing here reaches the ledger.
+//! The plugin makes a key for each command, so no member and no API server on the way can read a
+//! [`Response`]. The signatures keep the leader from replacing that key, and from inventing a
+//! response. Nothing here reaches the ledger.
 
 mod logs;
 mod pods;
@@ -57,7 +59,8 @@ pub enum Query {
         /// Begins the rehearsal, unless it runs.
         plan: Option<Plan>,
     },
-    /// The list of Helm's records in the workload's source. Only an operator of the same owner asks for records.
+    /// The list of Helm's records in the workload's source. Only an operator of the same owner asks
+    /// for records.
     Records,
     /// The record of this name.
     Record(String),
@@ -136,7 +139,8 @@ impl SignedRequest {
         [&b"hanse/inspect/v1\0"[..], &federation.0, body.as_bytes()].concat()
     }
 
-    /// The request, if [`key`](Self::key) signed it. The caller checks that the key belongs to the workload's owner.
+    /// The request, if [`key`](Self::key) signed it. The caller checks that the key belongs to the
+    /// workload's owner.
     pub fn verify(&self, federation: &FederationId) -> Result<Request, Denial> {
         if self.body.len() > MAX_REQUEST_BYTES {
             return Err(Denial::Refused(format!(

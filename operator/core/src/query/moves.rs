@@ -19,9 +19,11 @@ pub struct Move {
     pub time_ms: u64,
     /// Whether `from` was lost.
     pub is_failover: bool,
-    /// From the decision until `from` had stopped. In a failover, from its last heartbeat until the end of its lease.
+    /// From the decision until `from` had stopped. In a failover, from its last heartbeat until the
+    /// end of its lease.
     pub stop_ms: u64,
-    /// Until `to` was chosen: the last copy or, in a failover, the patience, the fence and the seal.
+    /// Until `to` was chosen: the last copy or, in a failover, the patience, the fence and the
+    /// seal.
     pub handover_ms: u64,
     /// Until the workload was ready in `to`.
     pub start_ms: u64,

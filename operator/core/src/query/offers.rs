@@ -1,4 +1,5 @@
-//! The answers about terms: the members that would host a team, and the rules, attestations and quotas that concern an owner.
+//! The answers about terms: the members that would host a team, and the rules, attestations and
+//! quotas that concern an owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,12 @@
-//! Dry runs: each host applies the objects of an edited workload without storing them, and reports the differences.
+//! Dry runs: each host applies the objects of an edited workload without storing them, and reports
+//! the differences.
 //!
 //! ```text
 //!  author's operator ── signs Command::Try ──► leader ── parts ──► each host ── Tried ──► leader ──► author
 //! ```
 //!
-//! A trial changes nothing and never reaches the ledger. A host verifies the author and its own grants first, as for a placement.
+//! A trial changes nothing and never reaches the ledger. A host verifies the author and its own
+//! grants first, as for a placement.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -93,8 +95,8 @@ pub fn alike(tried: BTreeMap<MemberName, Tried>) -> Vec<Alike> {
     groups
 }
 
-/// The placement of each member that would host the workload of `proof`, which `asker` signed; `None` for current hosts that would lose it.
-/// The error says why no trial is possible.
+/// The placement of each member that would host the workload of `proof`, which `asker` signed;
+/// `None` for current hosts that would lose it. The error says why no trial is possible.
 pub fn parts(
     state: &State,
     soft: SoftState<'_>,
@@ -207,7 +209,8 @@ mod tests {
         PrivateKey::from_seed(&[seed; 32])
     }
 
-    /// The request that each member gets if `signer` asks for `command` as `acme-1`, or the reason for which no member is asked.
+    /// The request that each member gets if `signer` asks for `command` as `acme-1`, or the reason
+    /// for which no member is asked.
     fn asked(signer: u8, command: &Command) -> String {
         let mut state = State {
             federation: Some(FEDERATION),

@@ -1,4 +1,5 @@
-//! Answers for the CLI, computed on a copy of the state: `explain` a placement, show the progress of a `drain`, and `simulate` a change.
+//! Answers for the CLI, computed on a copy of the state: `explain` a placement, show the progress
+//! of a `drain`, and `simulate` a change.
 
 use imbl::OrdMap;
 

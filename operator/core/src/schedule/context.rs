@@ -1,4 +1,5 @@
-//! The facts about one workload that the planning steps read. The steps are functions in `share` and `moves`.
+//! The facts about one workload that the planning steps read. The steps are functions in `share`
+//! and `moves`.
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
@@ -37,7 +38,8 @@ pub(crate) struct WorkloadContext<'a> {
     pub(crate) candidates: &'a Candidates,
     /// The filters' results for this workload alone.
     pub(crate) verdicts: Verdicts<'a>,
-    /// The members to place it on, best first. Empty until the planner sets it from `ranking::shortlist`.
+    /// The members to place it on, best first. Empty until the planner sets it from
+    /// `ranking::shortlist`.
     pub(crate) shortlist: Vec<MemberName>,
     /// The leader's conclusions from the hosts' reports over time.
     pub(crate) observations: Option<&'a WorkloadObservations>,
@@ -176,7 +178,8 @@ impl<'a> WorkloadContext<'a> {
         self.view.member(name).is_some_and(|it| !it.lease.is_held()) && self.may_host(name)
     }
 
-    /// The free capacity of a member for this workload, within its quotas; `None` if the member is never full.
+    /// The free capacity of a member for this workload, within its quotas; `None` if the member is
+    /// never full.
     pub(crate) fn room(&self, name: &MemberName) -> Option<Cow<'_, Room>> {
         let room = self.view.rooms.of(name)?;
         Some(rooms::within(room, name, self.key, self.view.state))

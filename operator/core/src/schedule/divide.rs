@@ -7,17 +7,19 @@ use std::{
 
 use crate::workload::MAX_WEIGHT;
 
-/// How full a host is, is a fraction with its weight below the line. Two different ones, multiplied by this, differ by at least 1, so that
-/// they are still different when they are rounded down.
+/// How full a host is, is a fraction with its weight below the line. Two different ones, multiplied
+/// by this, differ by at least 1, so that they are still different when they are rounded down.
 const UNIT: u64 = MAX_WEIGHT as u64 * MAX_WEIGHT as u64;
 
-/// Divides `total` replicas over `hosts`, which hold `current` of them now, have room for `most`, which is at least that, and
-/// should have as many as their `weight` says, from 1 to [`MAX_WEIGHT`].
+/// Divides `total` replicas over `hosts`, which hold `current` of them now, have room for `most`,
+/// which is at least that, and should have as many as their `weight` says, from 1 to
+/// [`MAX_WEIGHT`].
 ///
-/// Hosts keep their replicas; only the difference to `total` moves. Each missing replica goes to the host with the fewest for its weight,
-/// and each surplus replica leaves the host with the most. In a tie, earlier hosts gain first and lose last. A first division follows
-/// Sainte-Laguë. Replicas that fit on no host are in no share. The cost does not depend on `total`. Every host is in the result, also with
-/// 0.
+/// Hosts keep their replicas; only the difference to `total` moves. Each missing replica goes to
+/// the host with the fewest for its weight, and each surplus replica leaves the host with the most.
+/// In a tie, earlier hosts gain first and lose last. A first division follows Sainte-Laguë.
+/// Replicas that fit on no host are in no share. The cost does not depend on `total`. Every host is
+/// in the result, also with 0.
 pub(super) fn divide<K: Ord + Clone>(
     total: u32,
     hosts: &[K],
@@ -80,8 +82,8 @@ impl Part {
     }
 }
 
-/// Gives all of `total` to one host: the host with the most replicas, or else the host with the most room, or else the first. Arguments and
-/// result are as for [`divide`].
+/// Gives all of `total` to one host: the host with the most replicas, or else the host with the
+/// most room, or else the first. Arguments and result are as for [`divide`].
 pub(super) fn together<K: Ord + Clone>(
     total: u32,
     hosts: &[K],
@@ -100,7 +102,8 @@ pub(super) fn together<K: Ord + Clone>(
     hosts.iter().map(|it| (it.clone(), share(it))).collect()
 }
 
-/// Raises all shares to the highest level that `missing` is enough for, then gives out the rest one by one.
+/// Raises all shares to the highest level that `missing` is enough for, then gives out the rest one
+/// by one.
 fn fill(parts: &mut [Part], missing: u64) {
     let given = |parts: &[Part], level| {
         let more = parts
@@ -129,7 +132,8 @@ fn fill(parts: &mut [Part], missing: u64) {
     }
 }
 
-/// Lowers all shares to the lowest level that takes no more than `surplus`, then takes the rest one by one.
+/// Lowers all shares to the lowest level that takes no more than `surplus`, then takes the rest one
+/// by one.
 fn drain(parts: &mut [Part], surplus: u64) {
     let taken = |parts: &[Part], level| {
         let less = parts

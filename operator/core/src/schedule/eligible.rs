@@ -1,8 +1,9 @@
 //! Which members may host a workload?
 //!
-//! `filter` is the chain of rules, applied to a workload's `needs` and its CEL `condition`. `candidates` caches the result for all
-//! workloads with the same needs. `affinity`, `endpoints` and `rooms` add the limits from other workloads, Services and capacity, and
-//! `load` breaks ties. `diagnosis` and `survival` are the results that users see.
+//! `filter` is the chain of rules, applied to a workload's `needs` and its CEL `condition`.
+//! `candidates` caches the result for all workloads with the same needs. `affinity`, `endpoints`
+//! and `rooms` add the limits from other workloads, Services and capacity, and `load` breaks ties.
+//! `diagnosis` and `survival` are the results that users see.
 
 pub(super) mod affinity;
 pub(super) mod candidates;

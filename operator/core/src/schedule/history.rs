@@ -1,7 +1,8 @@
 //! How have hosts behaved over time?
 //!
-//! The `observer` passes each `input` to the trackers `refusals`, `unready`, `returns`, `lost`, `headroom`, `timetable` and `drills`. Each records
-//! when a condition began, and adds to the `observations` once it has lasted long enough. A new leader starts these timers again, so no
+//! The `observer` passes each `input` to the trackers `refusals`, `unready`, `returns`, `lost`,
+//! `headroom`, `timetable` and `drills`. Each records when a condition began, and adds to the
+//! `observations` once it has lasted long enough. A new leader starts these timers again, so no
 //! replica moves early.
 
 mod drills;

@@ -1,11 +1,12 @@
-//! The planner's entry. It keeps indexes from one plan to the next, so that a plan costs only as much as the change before it.
+//! The planner's entry. It keeps indexes from one plan to the next, so that a plan costs only as
+//! much as the change before it.
 //!
 //! ```text
 //!  State, SoftState ─► changes: the workloads that are due ─► decision, for each by priority, then for the queue of jobs ─► rows, most urgent first
 //! ```
 //!
-//! Guarantee: the plan equals the plan of a new planner for the same inputs. No index holds a fact that the ledger and the
-//! [`SoftState`] lack.
+//! Guarantee: the plan equals the plan of a new planner for the same inputs. No index holds a fact
+//! that the ledger and the [`SoftState`] lack.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -33,7 +34,8 @@ mod decision;
 mod groups;
 mod queue;
 
-/// A workload's place in the planning order: by owner, then by descending priority, then by name. Earlier workloads get the room.
+/// A workload's place in the planning order: by owner, then by descending priority, then by name.
+/// Earlier workloads get the room.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     owner: OwnerName,
@@ -70,7 +72,8 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// The rows for one or more `Assign` commands, in the order in which to commit them: failovers and preemptions first.
+    /// The rows for one or more `Assign` commands, in the order in which to commit them: failovers
+    /// and preemptions first.
     pub fn plan(&mut self, state: &State, soft: SoftState<'_>) -> Vec<PlacementChange> {
         let mut due = self.sync(state, &soft);
         due.append(&mut self.pending);

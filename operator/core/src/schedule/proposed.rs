@@ -1,7 +1,8 @@
 //! Decides when the leader proposes a decision again that the ledger did not accept.
 //!
-//! The ledger refuses commands that break a rule, and skips rows that were planned on an outdated state. It may accept them later, without
-//! any change that the leader sees. Each proposal is a log entry, so the wait before each retry doubles.
+//! The ledger refuses commands that break a rule, and skips rows that were planned on an outdated
+//! state. It may accept them later, without any change that the leader sees. Each proposal is a log
+//! entry, so the wait before each retry doubles.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! How many replicas does each member get?
 //!
-//! `ranking` picks and orders the members. `division` divides each object among them, within the rules of `weight`, `preference` and
-//! `spread` and the room in `remaining`. `parts` assigns the parts of Jobs. `missing` handles replicas that fit on no member.
+//! `ranking` picks and orders the members. `division` divides each object among them, within the
+//! rules of `weight`, `preference` and `spread` and the room in `remaining`. `parts` assigns the
+//! parts of Jobs. `missing` handles replicas that fit on no member.
 
 use std::collections::BTreeMap;
 

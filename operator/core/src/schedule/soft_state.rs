@@ -29,9 +29,11 @@ pub struct SoftState<'a> {
     pub reports: Option<&'a PerHost<Arc<PlacementReport>>>,
     /// The members whose API servers are down, so that their reports are stale.
     pub control_planes_down: &'a BTreeSet<MemberName>,
-    /// The seats whose ledgers answer nothing, though their members may be heard: they do not count for the quorum.
+    /// The seats whose ledgers answer nothing, though their members may be heard: they do not count
+    /// for the quorum.
     pub silent_voters: &'a BTreeSet<NodeId>,
-    /// The leader's wall clock, in seconds since 1970. Only for timetables of which `observations` say nothing yet.
+    /// The leader's wall clock, in seconds since 1970. Only for timetables of which `observations`
+    /// say nothing yet.
     pub time: i64,
 }
 
@@ -51,7 +53,8 @@ impl<'a> SoftState<'a> {
         }
     }
 
-    /// The soft state once all is calm, with these capacities: no member is silent, and all placements are ready.
+    /// The soft state once all is calm, with these capacities: no member is silent, and all
+    /// placements are ready.
     pub(super) fn settled(self, capacities: &'a Capacities) -> Self {
         Self {
             silent_voters: self.silent_voters,

@@ -61,7 +61,8 @@ const WEB: &str = "acme/shop/web";
 /// The wall clock of the leader when its other clock begins: noon in UTC, in seconds since 1970.
 const TIME: i64 = 1_797_595_200;
 
-/// Members are owned by the part of their name before the hyphen and grant everything unless told otherwise.
+/// Members are owned by the part of their name before the hyphen and grant everything unless told
+/// otherwise.
 struct Federation {
     state: State,
     index: u64,
@@ -276,7 +277,8 @@ impl Federation {
         found(&self.planner).remove(&WEB.parse().unwrap()).unwrap()
     }
 
-    /// The plan at this second of the leader's clock, in words, then applied; a host confirms at once what it has to remove.
+    /// The plan at this second of the leader's clock, in words, then applied; a host confirms at
+    /// once what it has to remove.
     fn at(&mut self, second: u64) -> String {
         self.observations = self.observer.observe(ObserverInput {
             time: TIME + i64::try_from(second).unwrap(),
@@ -760,8 +762,8 @@ fn mode() -> impl Strategy<Value = Mode> {
 }
 
 proptest! {
-    /// Whatever happens to members, in whatever order: a plan applied leaves nothing to plan, nothing is placed where a
-    /// filter objects, and what somebody may host is placed.
+    /// Whatever happens to members, in whatever order: a plan applied leaves nothing to plan,
+    /// nothing is placed where a filter objects, and what somebody may host is placed.
     #[test]
     fn every_plan_is_valid_and_settles(
         mode in mode(),
@@ -792,7 +794,8 @@ proptest! {
                 prop_assert!(!excluded.named().contains_key(&row.member), "{row:?}");
             }
             federation.step();
-            // A `Single` that moves needs one more step once its old host is certain to have stopped.
+            // A `Single` that moves needs one more step once its old host is certain to have
+            // stopped.
             federation.step();
             prop_assert_eq!(federation.step(), "");
             let unplaced = federation.unplaced();

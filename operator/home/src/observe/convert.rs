@@ -9,7 +9,8 @@ use hanse_core::{
 use hanse_crds::LabelExpression;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Converts a list whose items have the same JSON on both sides. The error names the incomplete item of `field`.
+/// Converts a list whose items have the same JSON on both sides. The error names the incomplete
+/// item of `field`.
 pub(super) fn read<T: DeserializeOwned>(
     field: &'static str,
     written: impl IntoIterator<Item = impl Serialize>,

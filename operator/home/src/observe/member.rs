@@ -7,8 +7,9 @@
 //! | [`kinds`] | definitions of custom kinds, and the API server's discovery | `PublishKinds` |
 //! | [`capacity`] | `Node`s and `Pod`s | no command: it reports this cluster's free capacity |
 //!
-//! [`Terms`](super::Terms) hands the grants and attributes to the rest of this operator, because a host decides by its own API server's objects only.
-//! [`chart_policy`] writes the `HostingPolicy` of the chart's values.
+//! [`Terms`](super::Terms) hands the grants and attributes to the rest of this operator, because a
+//! host decides by its own API server's objects only. [`chart_policy`] writes the `HostingPolicy`
+//! of the chart's values.
 
 pub(super) mod capacity;
 mod chart_policy;

@@ -1,4 +1,5 @@
-//! Problems: the reasons for which an object differs from its row in the ledger. `report` writes them into the object's status.
+//! Problems: the reasons for which an object differs from its row in the ledger. `report` writes
+//! them into the object's status.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! `data.rejoin: Automatic`: proposes the resync that a user would otherwise ask for. Each cluster of the owner does so, and the ledger
-//! accepts the first proposal for the epoch of a copy. It also proposes the return of an application to its source.
+//! `data.rejoin: Automatic`: proposes the resync that a user would otherwise ask for. Each cluster
+//! of the owner does so, and the ledger accepts the first proposal for the epoch of a copy. It also
+//! proposes the return of an application to its source.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,13 +15,15 @@ use hanse_operator_member::uplink::Uplink;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
-/// The time between two looks at all workloads, and the wait after a first rejection: a returned primary needs seconds to stop.
+/// The time between two looks at all workloads, and the wait after a first rejection: a returned
+/// primary needs seconds to stop.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// The longest wait after a rejection. Each proposal is an entry of the ledger.
 const MAX_WAIT: Duration = Duration::from_mins(10);
 
-/// Two reports of different moments can make a healthy database look diverged, and a source may fail again. So such a finding has to last this long.
+/// Two reports of different moments can make a healthy database look diverged, and a source may
+/// fail again. So such a finding has to last this long.
 const REPORTED_FOR: Duration = Duration::from_secs(30);
 
 const DECIDED_WITHIN: Duration = Duration::from_secs(20);
@@ -40,7 +43,8 @@ enum Cause {
     Diverged,
     /// Only a comparison of two reports says so.
     Inferred,
-    /// It is the current copy of a source whose clients have not moved. The epoch is that of the data.
+    /// It is the current copy of a source whose clients have not moved. The epoch is that of the
+    /// data.
     Returns,
 }
 
@@ -82,8 +86,8 @@ pub(super) async fn run(uplink: &Uplink) {
     }
 }
 
-/// The wait after a further rejection. It grows slowly: the slice does not show when a former primary has stopped, and the workload
-/// lacks a follower from then until the next proposal.
+/// The wait after a further rejection. It grows slowly: the slice does not show when a former
+/// primary has stopped, and the workload lacks a follower from then until the next proposal.
 fn longer(wait: Duration) -> Duration {
     (wait + wait / 6).min(MAX_WAIT)
 }

@@ -1,7 +1,9 @@
-//! The served kinds that RBAC forbids this operator to apply, published so that the planner rules this member out for them.
+//! The served kinds that RBAC forbids this operator to apply, published so that the planner rules
+//! this member out for them.
 //!
-//! The operator may not watch roles, so it asks for its own rules: one call per [`REVIEW_EVERY`]. The kinds are listed again only
-//! when the rules or the CRDs have changed, and once per [`RECHECK_EVERY`].
+//! The operator may not watch roles, so it asks for its own rules: one call per [`REVIEW_EVERY`].
+//! The kinds are listed again only when the rules or the CRDs have changed, and once per
+//! [`RECHECK_EVERY`].
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -35,7 +37,8 @@ const REVIEW_EVERY: Duration = Duration::from_secs(5);
 /// The same for aggregated APIs, and for authorizers that cannot list their rules.
 const RECHECK_EVERY: Duration = Duration::from_mins(5);
 
-/// A review needs a namespace. This namespace has no `RoleBinding`, so only the cluster-wide rules apply in it.
+/// A review needs a namespace. This namespace has no `RoleBinding`, so only the cluster-wide rules
+/// apply in it.
 const UNUSED_NAMESPACE: &str = "hanse-rights-review";
 
 /// The kinds in the ledger, and the inputs they were computed from.
@@ -87,7 +90,8 @@ async fn publish(
         match uplink.propose(command).await {
             Ok(Outcome::Accepted { .. }) => {}
             Ok(Outcome::Rejected { rejection }) => {
-                // The same list would be rejected again. This host still refuses such a kind itself.
+                // The same list would be rejected again. This host still refuses such a kind
+                // itself.
                 warn!(%rejection, "the ledger rejected the kinds that this operator may not apply");
             }
             Err(_) => return Ok(()),

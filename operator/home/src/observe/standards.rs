@@ -1,6 +1,8 @@
-//! Keeps this cluster's `FederationRules` and `FederatedQuota`s equal to its vote and its quotas in the ledger, and writes their status.
+//! Keeps this cluster's `FederationRules` and `FederatedQuota`s equal to its vote and its quotas in
+//! the ledger, and writes their status.
 //!
-//! No slice carries these rows. The leader is asked once at the start, and again only while this cluster has such an object.
+//! No slice carries these rows. The leader is asked once at the start, and again only while this
+//! cluster has such an object.
 
 mod quotas;
 mod rules;
@@ -56,7 +58,8 @@ struct Observer<'a> {
     uplink: &'a Uplink,
     rules: Watched<FederationRules>,
     quotas: Watched<FederatedQuota>,
-    /// The commands that the ledger has rejected within the last minute, each with the time and the reason.
+    /// The commands that the ledger has rejected within the last minute, each with the time and the
+    /// reason.
     rejected: Mutex<Vec<(Command, Instant, String)>>,
 }
 
@@ -109,7 +112,8 @@ impl Observer<'_> {
         self.keep_quotas(overview).await.and(rules)
     }
 
-    /// Proposes a command, unless the ledger has just rejected it. Returns the obstacle until the next round has seen the result.
+    /// Proposes a command, unless the ledger has just rejected it. Returns the obstacle until the
+    /// next round has seen the result.
     async fn propose(&self, command: Command) -> Obstacle {
         let known = {
             let mut rejected = self.rejected.lock();

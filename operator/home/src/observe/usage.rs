@@ -1,6 +1,7 @@
 //! Meters the guests of a member that has prices, and reports their running totals.
 //!
-//! The totals are saved in a `ConfigMap` before they are reported, so the next operator never starts below a report.
+//! The totals are saved in a `ConfigMap` before they are reported, so the next operator never
+//! starts below a report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +53,8 @@ const SAVED: &str = "hanse-usage";
 /// An operator that dies loses at most this time of the pods that end before its successor starts.
 const SAVE_EVERY: Duration = Duration::from_mins(1);
 
-/// Each report is an entry of the ledger. The arrival and the departure of a guest are reported at once.
+/// Each report is an entry of the ledger. The arrival and the departure of a guest are reported at
+/// once.
 const REPORT_EVERY: Duration = Duration::from_hours(1);
 
 /// The time between two looks for guests that have left, and between two tries of a failed call.

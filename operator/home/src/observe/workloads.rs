@@ -1,10 +1,12 @@
 //! Keeps the `FederatedWorkload`s of this owner and the ledger's workloads equal.
 //!
-//! One round per workload: read the object and the slice, decide, execute, and decide again until nothing is left to do. Rounds of one
-//! workload never overlap, so the next round finds in [`Memories`] the writes of the last round even before the watch shows them.
+//! One round per workload: read the object and the slice, decide, execute, and decide again until
+//! nothing is left to do. Rounds of one workload never overlap, so the next round finds in
+//! [`Memories`] the writes of the last round even before the watch shows them.
 //!
-//! This file follows an edit from top to bottom. [`run`] watches, and marks the workloads that need a round. [`Observer::step`] gathers
-//! the facts, [`decide`] makes a plan from them, and [`Observer::act`] carries the plan out.
+//! This file follows an edit from top to bottom. [`run`] watches, and marks the workloads that need
+//! a round. [`Observer::step`] gathers the facts, [`decide`] makes a plan from them, and
+//! [`Observer::act`] carries the plan out.
 //!
 //! | part | module | job |
 //! |---|---|---|
@@ -91,8 +93,8 @@ mod takeover;
 
 /// Workloads processed at once. Each waits most of the time for the API server or the ledger.
 const ROUNDS_AT_ONCE: usize = 64;
-/// Steps of one round: guard, put, follow and a conflict in between make four. A round with more is in a loop; it ends
-/// and is retried later.
+/// Steps of one round: guard, put, follow and a conflict in between make four. A round with more is
+/// in a loop; it ends and is retried later.
 const STEPS_PER_ROUND: usize = 8;
 
 /// The end of a round that is retried later.
@@ -175,7 +177,8 @@ struct Observer<'a> {
 }
 
 impl Observer<'_> {
-    /// Marks the workloads whose rows differ from the slice before, and the workloads that wait for a newer slice.
+    /// Marks the workloads whose rows differ from the slice before, and the workloads that wait for
+    /// a newer slice.
     async fn mark_changes(&self, agenda: &Agenda<ObjectKey>, stop: &CancellationToken) {
         let mut slices = self.uplink.slice();
         let mut seen: Option<Arc<Slice>> = slices.borrow_and_update().clone();
@@ -193,7 +196,8 @@ impl Observer<'_> {
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)
                     {
-                        // The requests and fields that the earlier level ruled out may be proposed now.
+                        // The requests and fields that the earlier level ruled out may be proposed
+                        // now.
                         self.memories.forget_refused();
                         agenda.mark_all(self.objects.keys());
                     }
@@ -248,7 +252,8 @@ impl Observer<'_> {
     async fn step(&self, at: &ObjectKey, key: &WorkloadKey) -> Result<Step, RoundError> {
         let Some(slice) = self.uplink.slice().borrow().clone() else {
             self.memories.wait(at);
-            // The first slice may have arrived since, and the waiting objects may have been marked before this object was added.
+            // The first slice may have arrived since, and the waiting objects may have been marked
+            // before this object was added.
             let arrived = self.uplink.slice().borrow().is_some();
             return Ok(if arrived {
                 Step::Again
@@ -277,7 +282,8 @@ impl Observer<'_> {
             && written.deleting
             && written.guarded
         {
-            // A primary outside the source runs on as a workload, from which the source can be restored.
+            // A primary outside the source runs on as a workload, from which the source can be
+            // restored.
             let outlives = !owned.removed
                 && owned.runs_outside_source()
                 && !object_here.is_some_and(is_orphaned);
@@ -372,7 +378,8 @@ impl Observer<'_> {
         self.guests.contains(namespace).then_some(namespace)
     }
 
-    /// Decides, and carries the plan out. A plan that asks for a fact gets it, and asks for no fact twice.
+    /// Decides, and carries the plan out. A plan that asks for a fact gets it, and asks for no fact
+    /// twice.
     async fn act<'r>(
         &self,
         round: &Round<'r>,
@@ -443,15 +450,16 @@ impl Observer<'_> {
         }
     }
 
-    /// Remembers the mark of an object that equals the ledger. An older mark that comes back with an older specification then counts as
-    /// an edit, such as a rollback from a saved file.
+    /// Remembers the mark of an object that equals the ledger. An older mark that comes back with
+    /// an older specification then counts as an edit, such as a rollback from a saved file.
     fn note_unedited(&self, round: &Round<'_>, synced: Option<Synced>) {
         if let Some(object) = round.object {
             self.memories.note_synced(round.at, object, synced);
         }
     }
 
-    /// Whether `decision` is proven. An object with such a decision is not left to diverge, so any report of a divergence ends first.
+    /// Whether `decision` is proven. An object with such a decision is not left to diverge, so any
+    /// report of a divergence ends first.
     async fn certify(
         &self,
         round: &Round<'_>,
@@ -463,7 +471,8 @@ impl Observer<'_> {
         self.is_proven(round, slice, decision, synced).await
     }
 
-    /// Executes a proven decision, or renews a settled workload if a renewal is due. `synced` is the newest mark of the object.
+    /// Executes a proven decision, or renews a settled workload if a renewal is due. `synced` is
+    /// the newest mark of the object.
     async fn execute(
         &self,
         round: &Round<'_>,
@@ -483,8 +492,8 @@ impl Observer<'_> {
     }
 }
 
-/// The deletion that also deletes the object of a workload, if nobody deleted the workload. In the home of a workload, deleting its
-/// namespace deletes the workload.
+/// The deletion that also deletes the object of a workload, if nobody deleted the workload. In the
+/// home of a workload, deleting its namespace deletes the workload.
 async fn eviction(
     cluster: &Cluster,
     key: &WorkloadKey,
@@ -500,7 +509,8 @@ async fn eviction(
     Ok(goes_with_it.then_some(Eviction::Namespace))
 }
 
-/// Whether a namespace or a definition is being deleted. It exists as long as an object with a finalizer belongs to it.
+/// Whether a namespace or a definition is being deleted. It exists as long as an object with a
+/// finalizer belongs to it.
 async fn is_deleted<K>(api: &Api<K>, name: &str) -> Result<bool, CallError>
 where
     K: Clone + Debug + DeserializeOwned,

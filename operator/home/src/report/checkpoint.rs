@@ -18,7 +18,8 @@ pub(super) fn shown(assurance: &Assurance, slice: &Slice) -> Option<Checkpoint> 
     let signed = assurance.signed.as_ref()?;
     let members = slice.members.iter();
     let signers = members.filter(|(_, row)| signed.signatures.contains_key(&row.key));
-    // Kubernetes drops fractions, and a status that never equals what it gives back is written at every change.
+    // Kubernetes drops fractions, and a status that never equals what it gives back is written at
+    // every change.
     let time = i64::try_from(signed.checkpoint.time_ms / 1_000).ok()?;
     Some(Checkpoint {
         entry: count(signed.checkpoint.index),

@@ -1,4 +1,5 @@
-//! The conditions of a `FederatedWorkload`: whether it is ready and survives a loss, where it is placed, and why. Pure.
+//! The conditions of a `FederatedWorkload`: whether it is ready and survives a loss, where it is
+//! placed, and why. Pure.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +60,8 @@ impl Finding {
         Condition::new(kind, holds, &reason, message, now.clone()).observed_at(generation)
     }
 
-    /// The first of two findings about one condition that is false. If both are false, the message has both causes.
+    /// The first of two findings about one condition that is false. If both are false, the message
+    /// has both causes.
     pub(super) fn worse(first: Option<Self>, second: Option<Self>) -> Option<Self> {
         match (first, second) {
             (Some(mut first), Some(second)) if first.holds == ConditionStatus::False => {
@@ -79,8 +81,8 @@ impl Finding {
         self.reason == NOT_DRILLED
     }
 
-    /// The finding if the object has a problem: it is not ready and does not progress by itself, even while an earlier
-    /// specification runs.
+    /// The finding if the object has a problem: it is not ready and does not progress by itself,
+    /// even while an earlier specification runs.
     pub(super) fn with_problem(self, problem: Option<&Problem>) -> Self {
         let holds = match (problem, self.kind) {
             (Some(_), READY | PROGRESSING) => false,
@@ -167,7 +169,8 @@ pub(super) fn has_succeeded(owned: &OwnedWorkload) -> bool {
 }
 
 impl Facts<'_> {
-    /// Whether replicas are missing because pods fail, or because a member that ran them is lost or silent.
+    /// Whether replicas are missing because pods fail, or because a member that ran them is lost or
+    /// silent.
     fn is_recovering(&self) -> bool {
         let lineage = self.owned.lineage.as_ref();
         let has_fault = self.owned.hosts.iter().any(|(name, host)| {
@@ -326,7 +329,8 @@ fn with_first_missing(counts: String, facts: &Facts<'_>) -> String {
     }
 }
 
-/// Whether the last plan is about an earlier generation. Without any plan yet, what was last decided still holds.
+/// Whether the last plan is about an earlier generation. Without any plan yet, what was last
+/// decided still holds.
 fn is_undecided(owned: &OwnedWorkload) -> bool {
     let planned = owned.diagnosis.generation;
     planned.0 > 0 && planned < owned.generation
@@ -357,7 +361,8 @@ fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
     }
 }
 
-/// Whether the workload runs only where the law and the hosts' owners allow it. Running replicas stay where they are if no other member may host them.
+/// Whether the workload runs only where the law and the hosts' owners allow it. Running replicas
+/// stay where they are if no other member may host them.
 fn compliance(strays: &[(&str, &'static str, String)]) -> Finding {
     let said = strays.iter();
     let said = said.map(|(member, _, message)| format!("{member}: {message}"));
@@ -423,7 +428,8 @@ fn stall(failed: Option<(&'static str, String)>, no_member: bool) -> Finding {
     }
 }
 
-/// Why no member runs it: the first members with what rules them out, and how many there are for each reason if these are not all.
+/// Why no member runs it: the first members with what rules them out, and how many there are for
+/// each reason if these are not all.
 fn why_unplaced(facts: &Facts<'_>) -> String {
     let why = facts.owned.diagnosis.unplaced.as_deref();
     let why = why.unwrap_or("not decided yet");

@@ -124,7 +124,8 @@ fn copy(
     }
 }
 
-/// The cause of a lag beyond `maxLoss`, with its remedy, for a follower that reports no error. `database` is the report of a primary with a log.
+/// The cause of a lag beyond `maxLoss`, with its remedy, for a follower that reports no error.
+/// `database` is the report of a primary with a log.
 fn why_behind(copy: &CopyReport, database: Option<&CopyReport>, has_movers: bool) -> &'static str {
     if database.is_some_and(|primary| (1..primary.log_start).contains(&copy.position)) {
         "the primary has removed the log that this database needs: run `kubectl hanse resync`"
@@ -217,7 +218,8 @@ fn remedy_for_failure(
         .then(|| remedies::for_consistency(key, &owned.spec, rules).to_owned())
 }
 
-/// The reason and the message of `Stalled` for a successor that has never become ready. A job may wait in a queue for any time.
+/// The reason and the message of `Stalled` for a successor that has never become ready. A job may
+/// wait in a queue for any time.
 pub(super) fn failed_start(
     slice: &Slice,
     key: &WorkloadKey,

@@ -10,7 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::conditions::Finding;
 use crate::observe::Divergence;
 
-/// Sets or removes the condition. The status of a deleted workload loses everything else, because nothing runs.
+/// Sets or removes the condition. The status of a deleted workload loses everything else, because
+/// nothing runs.
 pub(super) fn fill(
     status: &mut FederatedWorkloadStatus,
     before: &FederatedWorkloadStatus,

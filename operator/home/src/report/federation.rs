@@ -21,7 +21,8 @@ use crate::observe::Problem;
 const SUCCEEDED: &str = "the ledger went on without a majority of its voters, and this cluster follows only if its owner says so: \
                          if these voters are permanently lost, run `kubectl hanse recover";
 
-/// How often the status is written if nothing in it changes, so that whoever reads it knows that there is an operator.
+/// How often the status is written if nothing in it changes, so that whoever reads it knows that
+/// there is an operator.
 pub(super) const REPORTS_EVERY: Duration = Duration::from_secs(5);
 
 /// How many members are named for which the brake holds.
@@ -46,7 +47,8 @@ pub(super) struct Question<'a> {
     pub(super) problem: Option<Problem>,
 }
 
-/// The new status. `before` is the old one, from which conditions keep the times of their last change.
+/// The new status. `before` is the old one, from which conditions keep the times of their last
+/// change.
 pub(super) fn status(
     before: &FederationStatus,
     question: &Question<'_>,
@@ -112,7 +114,8 @@ pub(super) fn status(
     status
 }
 
-/// Whether the status has to be written, even if it is as before. Another operator's clock may have been ahead.
+/// Whether the status has to be written, even if it is as before. Another operator's clock may have
+/// been ahead.
 pub(super) fn is_due(before: &FederationStatus, now: &Time) -> bool {
     let age = |time: &Time| now.0.duration_since(time.0).unsigned_abs();
     let reported = before.reported_time.as_ref();

@@ -1,4 +1,5 @@
-//! The state of this cluster's grants: whether the ledger has them, and which guests' workloads run under each grant.
+//! The state of this cluster's grants: whether the ledger has them, and which guests' workloads run
+//! under each grant.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +38,8 @@ pub(super) struct Guests {
 }
 
 impl Guests {
-    /// Takes over what is placed in this cluster of `owner`, and `all` its grants. Costs what changed, as long as the grants stay.
+    /// Takes over what is placed in this cluster of `owner`, and `all` its grants. Costs what
+    /// changed, as long as the grants stay.
     pub(super) fn update(&mut self, owner: &OwnerName, slice: &Slice, all: &[NamedGrant]) {
         if self.named != all {
             *self = Self {
@@ -86,7 +88,8 @@ fn kinds_of(placement: &AssignedPlacement) -> BTreeSet<GroupKind> {
     }
 }
 
-/// Whether the ledger has the grants of this cluster, for the status of `policy`, one of the policies they are from.
+/// Whether the ledger has the grants of this cluster, for the status of `policy`, one of the
+/// policies they are from.
 pub(super) fn published(
     publication: &Publication,
     policy: &WholePolicy,
@@ -108,7 +111,8 @@ pub(super) fn published(
     }
 }
 
-/// Whether `told` is the `written` grant. Their kept names differ while a guest still runs under its former name.
+/// Whether `told` is the `written` grant. Their kept names differ while a guest still runs under
+/// its former name.
 fn is_told(written: &Grant, told: &Grant) -> bool {
     let with_names_of = |grant: &Grant, other: &Grant| {
         let mut whole = grant.clone();

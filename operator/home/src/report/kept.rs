@@ -7,7 +7,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 /// The copies that the message names. A line has at most 500 characters, and a message 32,768.
 const MAX_LINES: usize = 50;
 
-/// A line for each copy of this owner's deleted workloads, and for each copy that `own` keeps for another owner. `None` without a copy.
+/// A line for each copy of this owner's deleted workloads, and for each copy that `own` keeps for
+/// another owner. `None` without a copy.
 pub(super) fn condition(slice: &Slice, own: &MemberName, now: &Time) -> Option<Condition> {
     let mut lines = Vec::new();
     for (key, owned) in slice.workloads.iter().filter(|(_, owned)| owned.removed) {

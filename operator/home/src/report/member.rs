@@ -27,7 +27,8 @@ pub(super) struct Question<'a> {
     pub(super) problem: Option<&'a Problem>,
 }
 
-/// The new status of a row. `before` is the old one, from which conditions keep the times of their last change.
+/// The new status of a row. `before` is the old one, from which conditions keep the times of their
+/// last change.
 pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time) -> MemberStatus {
     let Question {
         slice,

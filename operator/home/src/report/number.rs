@@ -1,4 +1,6 @@
-//! Converts the ledger's numbers to the API's types, which are signed because Kubernetes' conventions have no unsigned integers. A number that does not fit becomes the largest value. This module also shortens long lists of members.
+//! Converts the ledger's numbers to the API's types, which are signed because Kubernetes'
+//! conventions have no unsigned integers. A number that does not fit becomes the largest value.
+//! This module also shortens long lists of members.
 
 /// An index, epoch, generation or term.
 pub(super) fn count(number: u64) -> i64 {
@@ -15,7 +17,8 @@ pub(super) fn length(length: usize) -> i32 {
     i32::try_from(length).unwrap_or(i32::MAX)
 }
 
-/// The first `most` of these members and how many more there are: `a-1, b-1 +3`. `None` if there are none.
+/// The first `most` of these members and how many more there are: `a-1, b-1 +3`. `None` if there
+/// are none.
 pub(super) fn some_names<'a>(
     members: impl Iterator<Item = &'a str>,
     most: usize,

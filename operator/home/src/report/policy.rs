@@ -1,4 +1,5 @@
-//! The status of a `HostingPolicy`: whether the federation plans with it, and which workloads use which grant. Pure.
+//! The status of a `HostingPolicy`: whether the federation plans with it, and which workloads use
+//! which grant. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +38,8 @@ pub(super) struct Question<'a> {
     pub(super) uses: &'a BTreeMap<String, BTreeSet<WorkloadKey>>,
 }
 
-/// The new status. `before` is the old one, from which conditions keep the times of their last change.
+/// The new status. `before` is the old one, from which conditions keep the times of their last
+/// change.
 pub(super) fn status(
     before: &HostingPolicyStatus,
     question: &Question<'_>,

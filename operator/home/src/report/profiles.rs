@@ -1,6 +1,8 @@
-//! Publishes one `ClusterProfile` (KEP-4322) per member in the operator's namespace, while the cluster serves that kind.
+//! Publishes one `ClusterProfile` (KEP-4322) per member in the operator's namespace, while the
+//! cluster serves that kind.
 //!
-//! - [`served`]: whether the CRD exists, and its version. [`owner`]: the object with which the profiles are garbage collected.
+//! - [`served`]: whether the CRD exists, and its version. [`owner`]: the object with which the
+//!   profiles are garbage collected.
 //! - [`profile`]: the profile of a member, and the next write towards it, as pure functions.
 //! - [`publisher`]: the watch of the profiles, and the writes.
 
@@ -21,11 +23,13 @@ use tracing::{debug, info};
 
 use self::served::{Crd, Served};
 
-/// The pause after the API server refused a request. The operator may not watch roles or admission policies, so only another request
-/// shows that they changed. As long as the recheck of the operator's other rights.
+/// The pause after the API server refused a request. The operator may not watch roles or admission
+/// policies, so only another request shows that they changed. As long as the recheck of the
+/// operator's other rights.
 const AFTER_REFUSAL: Duration = Duration::from_mins(5);
 
-/// A publisher that ran for so long has worked, and the backoff starts again. Twice the longest backoff.
+/// A publisher that ran for so long has worked, and the backoff starts again. Twice the longest
+/// backoff.
 const WORKED_AFTER: Duration = Duration::from_mins(1);
 
 /// Publishes until `stop`.

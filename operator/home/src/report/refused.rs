@@ -11,7 +11,8 @@ use tracing::warn;
 pub(super) struct Refused(Mutex<BTreeMap<String, String>>);
 
 impl Refused {
-    /// Takes the result of writing an object. A transient error stays an error, and a refusal is only logged.
+    /// Takes the result of writing an object. A transient error stays an error, and a refusal is
+    /// only logged.
     pub(super) fn pass(&self, name: &str, written: Result<(), CallError>) -> Result<(), CallError> {
         let mut reasons = self.0.lock();
         match written {

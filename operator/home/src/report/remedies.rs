@@ -1,4 +1,5 @@
-//! The settings and commands that the messages about data advise. Pure. A setting is advised only if the workload may have it.
+//! The settings and commands that the messages about data advise. Pure. A setting is advised only
+//! if the workload may have it.
 
 use hanse_core::{
     data::KeptFor,
@@ -96,7 +97,8 @@ pub(super) fn for_divergence(
     }
 }
 
-/// For a primary that has lost its data, or cannot run in its member: the newest copy in a follower.
+/// For a primary that has lost its data, or cannot run in its member: the newest copy in a
+/// follower.
 pub(super) fn promote_a_follower(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<String> {
     let living = owned
         .followers()
@@ -110,8 +112,8 @@ pub(super) fn promote_a_follower(key: &WorkloadKey, owned: &OwnedWorkload) -> Op
     ))
 }
 
-/// The one command for a successor that never became ready. The former primary has the newest data. The followers have taken the
-/// successor's files, so after a loss an older copy comes before them.
+/// The one command for a successor that never became ready. The former primary has the newest data.
+/// The followers have taken the successor's files, so after a loss an older copy comes before them.
 pub(super) fn for_failed_start(
     key: &WorkloadKey,
     owned: &OwnedWorkload,

@@ -117,8 +117,8 @@ impl Reporter<'_> {
         tokio::join!(self.keep_written(changes), workloads.keep());
     }
 
-    /// Writes who is a member and under which terms, who is lost, and whether there is a quorum: now and after each change, with a pause
-    /// before. Ends only with the uplink.
+    /// Writes who is a member and under which terms, who is lost, and whether there is a quorum:
+    /// now and after each change, with a pause before. Ends only with the uplink.
     async fn keep_written(&self, mut changes: Changes) {
         let mut standing = self.uplink.standing();
         let mut failures = Failures::default();
@@ -155,7 +155,8 @@ impl Reporter<'_> {
             self.members(&slice).await?;
             self.policies(&slice).await
         });
-        // Thousands of members take minutes to write, and the operator must not look silent meanwhile.
+        // Thousands of members take minutes to write, and the operator must not look silent
+        // meanwhile.
         loop {
             match timeout(federation::REPORTS_EVERY, &mut rows).await {
                 Ok(written) => return written,
@@ -174,7 +175,8 @@ impl Reporter<'_> {
         let key = (String::new(), names::FEDERATION_NAME.to_owned());
         let existing = match self.local.federations.get(&key) {
             Some(Ok(existing)) => existing,
-            // An unreadable object must be repaired by its owner; the operator does not overwrite it.
+            // An unreadable object must be repaired by its owner; the operator does not overwrite
+            // it.
             Some(Err(_)) => return Ok(()),
             None => {
                 let new = Federation::new(names::FEDERATION_NAME, hanse_crds::FederationSpec {});
@@ -242,7 +244,8 @@ impl Reporter<'_> {
         let existing = match self.local.members.get(&(String::new(), name.to_string())) {
             Some(Ok(existing)) => existing,
             None if !own => Arc::new(mirror(&api, name, spec.clone()).await?),
-            // The owner of this cluster writes this member's own row. An unreadable row is not overwritten.
+            // The owner of this cluster writes this member's own row. An unreadable row is not
+            // overwritten.
             Some(Err(_)) | None => return Ok(()),
         };
         if !own && existing.spec != spec {

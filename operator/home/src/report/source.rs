@@ -15,7 +15,8 @@ use k8s_openapi::jiff::Timestamp;
 use super::conditions::Finding;
 use crate::observe::Problem;
 
-/// The findings that a team has to see first after a failover, also while the workload has no follower.
+/// The findings that a team has to see first after a failover, also while the workload has no
+/// follower.
 pub(super) fn transition(
     slice: &Slice,
     key: &WorkloadKey,

@@ -1,4 +1,5 @@
-//! `status.failover`, and the condition `Protected` of a workload that would not fail over as its owner expects. Pure.
+//! `status.failover`, and the condition `Protected` of a workload that would not fail over as its
+//! owner expects. Pure.
 
 use hanse_core::{
     id::WorkloadKey,

@@ -52,7 +52,8 @@ pub(super) struct Question<'a> {
     pub(super) quorate: bool,
     /// Whether every voter that answers says that this member was revoked.
     pub(super) revoked: bool,
-    /// This member's own report about its placement. While no quorum answers, that report is newer than the slice.
+    /// This member's own report about its placement. While no quorum answers, that report is newer
+    /// than the slice.
     pub(super) seen_here: Option<(&'a MemberName, &'a PlacementReport)>,
 }
 
@@ -108,7 +109,8 @@ const MOST_PLACEMENTS: usize = 1_000;
 /// The bound of the CRD. Former primaries may come on top of `failover.standby`.
 const MOST_STANDBYS: usize = 10;
 
-/// The new status. `before` is the old one, from which conditions keep the times of their last change.
+/// The new status. `before` is the old one, from which conditions keep the times of their last
+/// change.
 pub(super) fn status(
     before: &FederatedWorkloadStatus,
     question: &Question<'_>,
@@ -405,7 +407,8 @@ fn findings(
     findings
 }
 
-/// The hosts that may not have it any more: the law does not allow it there, or their owners do not.
+/// The hosts that may not have it any more: the law does not allow it there, or their owners do
+/// not.
 fn strays<'a>(
     status: &'a FederatedWorkloadStatus,
     slice: &Slice,

@@ -1,4 +1,5 @@
-//! Keeps the status of each workload of this owner up to date: recomputes each status whose inputs have changed, and writes it if it differs.
+//! Keeps the status of each workload of this owner up to date: recomputes each status whose inputs
+//! have changed, and writes it if it differs.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -34,8 +35,8 @@ const WRITES: usize = 16;
 /// The writes between two looks at the workloads that wait to run here.
 const BATCH: usize = 64;
 
-/// After a pass the next waits this long for each status written, up to [`LONGEST_PAUSE`]: a workload that changes several times
-/// among many others is written once.
+/// After a pass the next waits this long for each status written, up to [`LONGEST_PAUSE`]: a
+/// workload that changes several times among many others is written once.
 const PAUSE_PER_WRITE: Duration = Duration::from_millis(25);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
@@ -78,8 +79,8 @@ impl Workloads<'_> {
         }
     }
 
-    /// Marks all when the quorum is lost or back, and while it is lost whenever this member reports something else: otherwise that comes
-    /// back in the slice.
+    /// Marks all when the quorum is lost or back, and while it is lost whenever this member reports
+    /// something else: otherwise that comes back in the slice.
     async fn follow_quorum(&self, due: &Agenda<ObjectKey>) {
         let (mut standing, mut reports) = (self.uplink.standing(), self.uplink.report_changes());
         let mut was_quorate = true;
@@ -106,7 +107,8 @@ impl Workloads<'_> {
             let keys = Vec::from_iter(due.gather(PACE).await);
             let mut written = Vec::new();
             for batch in keys.chunks(BATCH) {
-                // A status that has not changed waits for nothing, and would give this task's other jobs no turn.
+                // A status that has not changed waits for nothing, and would give this task's other
+                // jobs no turn.
                 yield_now().await;
                 self.cluster.backlog.is_short().await;
                 let writes = stream::iter(batch.to_vec())

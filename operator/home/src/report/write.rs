@@ -13,8 +13,8 @@ pub(super) const PACE: Duration = Duration::from_millis(50);
 /// The pause after a failed call of the API server.
 pub(super) const AFTER_FAILURE: Duration = Duration::from_secs(1);
 
-/// How long the height of the ledger in the `Federation` may lag behind. It grows with every decision of the whole federation, and each cluster
-/// would store an object for each.
+/// How long the height of the ledger in the `Federation` may lag behind. It grows with every
+/// decision of the whole federation, and each cluster would store an object for each.
 const GROWS_EVERY: Duration = Duration::from_secs(5);
 
 /// Writes the status of `object`. An object that was deleted meanwhile is not an error.
@@ -57,7 +57,8 @@ impl Growth {
         }
     }
 
-    /// Whether a new status has to wait. Only one that differs from the one before in nothing but its height ever does.
+    /// Whether a new status has to wait. Only one that differs from the one before in nothing but
+    /// its height ever does.
     pub(super) fn waits(&mut self, only_grew: bool) -> bool {
         self.lags = only_grew && self.may_be_written.is_some_and(|at| at > Instant::now());
         self.lags

@@ -1,7 +1,9 @@
-//! Accepts the DNS-01 challenges of ACME clients in this cluster, through the HTTP API of acme-dns, which cert-manager and lego speak.
+//! Accepts the DNS-01 challenges of ACME clients in this cluster, through the HTTP API of acme-dns,
+//! which cert-manager and lego speak.
 //!
-//! Each operator of the member answers, and stores the challenge in an annotation of the route's target. So a challenge outlives a restart,
-//! and the active operator's next round signs it into the workload's report.
+//! Each operator of the member answers, and stores the challenge in an annotation of the route's
+//! target. So a challenge outlives a restart, and the active operator's next round signs it into
+//! the workload's report.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -154,7 +156,8 @@ impl Solver {
     }
 }
 
-/// Whether `password` is the password of the account `name`. Compares hashes, so that the time of the comparison tells nothing about the password.
+/// Whether `password` is the password of the account `name`. Compares hashes, so that the time of
+/// the comparison tells nothing about the password.
 fn has_password(secret: &Secret, name: &str, password: &str) -> bool {
     let file = secret.data.as_ref().and_then(|data| data.get(ACCOUNTS));
     let accounts: Option<BTreeMap<String, Account>> =

@@ -5,17 +5,23 @@
 //! ```
 //!
 //! - Running objects are scaled or stopped first, whatever else is wrong.
-//! - The inventory names at any moment at least every object that may exist: it is written before the first object is
-//!   applied, and trimmed after the last is removed.
-//! - An object that cannot be applied blocks later waves at installation. In an edit it blocks only the objects that refer to it.
-//! - An object that has not drifted needs no API call, so a round that changes nothing makes no calls.
+//! - The inventory names at any moment at least every object that may exist: it is written before
+//!   the first object is applied, and trimmed after the last is removed.
+//! - An object that cannot be applied blocks later waves at installation. In an edit it blocks only
+//!   the objects that refer to it.
+//! - An object that has not drifted needs no API call, so a round that changes nothing makes no
+//!   calls.
 //!
 //! [`Round::run`] has the order of the steps, and the submodules have their rules:
 //!
-//! - [`count`] scales first. [`admit`] decides which objects are the workload's, and notes [`old_claims`] and [`schedules`].
-//! - [`confine`] and [`protected`] keep a workload from changing the objects of others. [`send`] makes the API server enforce that too.
-//! - [`companions`] waits for the other workloads of a chart. [`fences`] keeps the sidecars of running pods.
-//! - [`immutable`] recreates an object, [`contest`] backs off from another controller, and [`prune`] removes leftovers.
+//! - [`count`] scales first. [`admit`] decides which objects are the workload's, and notes
+//!   [`old_claims`] and [`schedules`].
+//! - [`confine`] and [`protected`] keep a workload from changing the objects of others. [`send`]
+//!   makes the API server enforce that too.
+//! - [`companions`] waits for the other workloads of a chart. [`fences`] keeps the sidecars of
+//!   running pods.
+//! - [`immutable`] recreates an object, [`contest`] backs off from another controller, and
+//!   [`prune`] removes leftovers.
 //! - [`jobs`] leaves a job to Kueue. [`dry_run`] takes the same steps for a trial.
 
 mod admit;
@@ -100,7 +106,8 @@ struct Round<'a> {
 }
 
 impl Host<'_> {
-    /// Applies each object that differs from its record, watches the objects, and keeps the record for the next round.
+    /// Applies each object that differs from its record, watches the objects, and keeps the record
+    /// for the next round.
     pub(super) async fn apply(&self, built: Built<'_>) -> Findings {
         let workloads = self.stores.workloads;
         let timer = self.metrics.time();
@@ -234,7 +241,8 @@ impl Round<'_> {
         self.findings.is_empty()
     }
 
-    /// Finds the missing RBAC permissions of later waves too, by a dry run, so that one change of the chart's values is enough.
+    /// Finds the missing RBAC permissions of later waves too, by a dry run, so that one change of
+    /// the chart's values is enough.
     async fn find_forbidden(&mut self, later: &[BuiltObject]) {
         let dry_run = applying().dry_run();
         for BuiltObject {
@@ -256,7 +264,8 @@ impl Round<'_> {
         self.verified.stops_with_lease() && !self.stores.ledger.holds_lease()
     }
 
-    /// Removes the objects that cannot be stopped otherwise, adopted objects too: nothing of the workload may run here.
+    /// Removes the objects that cannot be stopped otherwise, adopted objects too: nothing of the
+    /// workload may run here.
     async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
         let mut found = self.inventory.objects.clone();
         found.retain(|_, entry| !entry.made);
@@ -310,7 +319,8 @@ impl Round<'_> {
         }
     }
 
-    /// Whether the pods of `built` would start without an object that could not be applied, or with outdated settings.
+    /// Whether the pods of `built` would start without an object that could not be applied, or with
+    /// outdated settings.
     fn needs_failed(&self, built: &BuiltObject) -> bool {
         if self.failed.is_empty() {
             return false;
@@ -349,7 +359,8 @@ impl Round<'_> {
         }
         let live = self.stores.live.get(&built.id);
         let expands = live.is_some_and(|live| with_present_size(&built.object, &live).is_some());
-        // A refused expansion is tried in each round, because no watch shows that a StorageClass or a quota now allows it.
+        // A refused expansion is tried in each round, because no watch shows that a StorageClass or
+        // a quota now allows it.
         if let Some(applied) = self.record.objects.get(&built.id)
             && !expands
             && (self.is_as_applied(&built.id, applied) || self.is_contested(&built.id))
@@ -362,7 +373,8 @@ impl Round<'_> {
             keep_claim_size(&mut built.object, live);
         }
         if injected::has_placeholder(&built.id, &built.object) {
-            // Reads from the API server, not from the watch cache: a stale object would let Hanse overwrite the injected value.
+            // Reads from the API server, not from the watch cache: a stale object would let Hanse
+            // overwrite the injected value.
             let found = self.stores.objects.get(&built.id, &built.version).await?;
             injected::keep(
                 &built.id,
@@ -394,7 +406,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Applies an object. A PVC of copied data that cannot be expanded keeps its size. A refusal would discard a follower's current copy, or keep that follower from starting as the primary.
+    /// Applies an object. A PVC of copied data that cannot be expanded keeps its size. A refusal
+    /// would discard a follower's current copy, or keep that follower from starting as the primary.
     async fn apply_or_keep_size(&mut self, built: &BuiltObject) -> Result<Value, CallError> {
         let refusal = match self.apply_fields(built, &applying()).await {
             Err(error @ (CallError::Refused { .. } | CallError::Immutable { .. })) => error,
@@ -429,7 +442,8 @@ impl Round<'_> {
         }
     }
 
-    /// Whether the revert of a drifted object has to back off, because somebody changes the object repeatedly.
+    /// Whether the revert of a drifted object has to back off, because somebody changes the object
+    /// repeatedly.
     fn is_contested(&mut self, id: &ObjectId) -> bool {
         let live = self.stores.live.get(id);
         let by = live.as_ref().and_then(contest::changed_by);
@@ -444,7 +458,8 @@ impl Round<'_> {
         true
     }
 
-    /// Applies an object, and takes over fields of other managers if the workload's author asks for that, or if their changes are drift.
+    /// Applies an object, and takes over fields of other managers if the workload's author asks for
+    /// that, or if their changes are drift.
     async fn apply_fields(
         &self,
         built: &BuiltObject,
@@ -497,7 +512,8 @@ impl Round<'_> {
         }
     }
 
-    /// Returns why the next stage has to wait for `built`. Stages wait for CRDs, and for the objects that their author gave a wave or a step.
+    /// Returns why the next stage has to wait for `built`. Stages wait for CRDs, and for the
+    /// objects that their author gave a wave or a step.
     fn why_awaited(&self, built: &BuiltObject) -> Option<String> {
         if self.failed.contains(&built.id.manifest()) {
             return built.awaited.then(|| "could not be applied".to_owned());

@@ -1,6 +1,8 @@
-//! The pure steps of a round: [`verify`] decides whether this host may run a placement, and [`build`] makes its objects for this cluster.
+//! The pure steps of a round: [`verify`] decides whether this host may run a placement, and
+//! [`build`] makes its objects for this cluster.
 //!
-//! [`defaults`] sets the default resources of a guest's containers under a quota, and shuts down the cluster of a finished `RayJob`.
+//! [`defaults`] sets the default resources of a guest's containers under a quota, and shuts down
+//! the cluster of a finished `RayJob`.
 
 pub(super) mod defaults;
 pub(super) mod verify;
@@ -28,7 +30,8 @@ use super::objects::{CLAIM_POLICY, Count, id::ObjectId, marks::Marks};
 /// A verified placement and its objects.
 pub(super) struct Built<'a> {
     pub(super) verified: Verified<'a>,
-    /// The objects, in the order in which they are applied: by wave, and within a wave Roles first, then as the user wrote them.
+    /// The objects, in the order in which they are applied: by wave, and within a wave Roles first,
+    /// then as the user wrote them.
     pub(super) objects: Vec<BuiltObject>,
     /// The objects that must not exist while nothing of the workload may run here.
     pub(super) absent: Vec<ObjectId>,
@@ -56,7 +59,8 @@ impl Built<'_> {
 /// One object as it is to be applied.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct BuiltObject {
-    /// The object's id. It has the workload's namespace in this host, even if the kind turns out to be cluster-scoped.
+    /// The object's id. It has the workload's namespace in this host, even if the kind turns out to
+    /// be cluster-scoped.
     pub(super) id: ObjectId,
     /// The object's API version, such as `v1`.
     pub(super) version: String,
@@ -73,12 +77,15 @@ pub(super) struct BuiltObject {
     pub(super) autoscaled: bool,
     /// The object's replica count in this host, if it scales.
     pub(super) count: Option<Count>,
-    /// How the object is stopped when this member's lease ends; `None` if it may keep running or runs nothing.
+    /// How the object is stopped when this member's lease ends; `None` if it may keep running or
+    /// runs nothing.
     pub(super) stop: Option<Stop>,
     pub(super) object: Value,
 }
 
-/// Builds the objects from the manifests, with this host's namespace, Hanse's marks and the replicas placed here. The objects run no pods if the workload is suspended or this member is a standby.
+/// Builds the objects from the manifests, with this host's namespace, Hanse's marks and the
+/// replicas placed here. The objects run no pods if the workload is suspended or this member is a
+/// standby.
 pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
     let idle = verified.is_idle();
     let (mut objects, mut absent, mut done) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -114,7 +121,8 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         }
         // Every specification was checked before it was signed, so its annotations are readable.
         let stop = manifest.stop().ok().flatten();
-        // A job that has run here may have failed when it was interrupted, so a standby does not keep it.
+        // A job that has run here may have failed when it was interrupted, so a standby does not
+        // keep it.
         let is_standby_job =
             verified.placement().prepared && manifest.can_complete() && verified.spec().is_job();
         if idle && stop == Some(Stop::Delete) || is_standby_job {
@@ -152,7 +160,8 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
     }
 }
 
-/// How the task of this manifest has ended, if the ledger knows that it has. Any host may report an end, but only of a task.
+/// How the task of this manifest has ended, if the ledger knows that it has. Any host may report an
+/// end, but only of a task.
 fn end(placement: &AssignedPlacement, written: &Manifest) -> Option<End> {
     if !written.can_complete() {
         return None;
@@ -172,7 +181,8 @@ fn is_namespace_of(manifest: &Manifest, verified: &Verified<'_>) -> bool {
     manifest.id().to_string() == format!("Namespace/{}", verified.key().namespace)
 }
 
-/// Builds one object. `stop` says how to stop it, and the object is built as stopped while its workload must not run here.
+/// Builds one object. `stop` says how to stop it, and the object is built as stopped while its
+/// workload must not run here.
 fn built_object(
     verified: &Verified<'_>,
     manifest: &Manifest,
@@ -211,7 +221,8 @@ fn built_object(
         if idle {
             spec.insert("suspend".into(), json!(true));
         } else if verified.stops_with_lease() {
-            // Writes `suspend: false` even if the manifest omits it, so that the object resumes after the end of a lease has suspended it.
+            // Writes `suspend: false` even if the manifest omits it, so that the object resumes
+            // after the end of a lease has suspended it.
             spec.entry("suspend").or_insert(json!(false));
         }
     }
@@ -255,7 +266,8 @@ fn built_object(
     }
 }
 
-/// Replaces the labels of Kueue. A guest chooses neither its queue nor its priority among the host's jobs.
+/// Replaces the labels of Kueue. A guest chooses neither its queue nor its priority among the
+/// host's jobs.
 fn put_into_guest_queue(job: &mut Value) {
     let metadata = &mut job["metadata"];
     let labels = entry(metadata, "labels");
@@ -263,7 +275,8 @@ fn put_into_guest_queue(job: &mut Value) {
     labels.insert(QUEUE_LABEL.into(), json!(GUEST_LIMITS));
 }
 
-/// Builds an object that Hanse adds, such as a data driver's. The object follows the member's role, not its share or its lease.
+/// Builds an object that Hanse adds, such as a data driver's. The object follows the member's role,
+/// not its share or its lease.
 fn added_object(verified: &Verified<'_>, manifest: &Manifest) -> BuiltObject {
     let id = ObjectId::of(manifest, &verified.consent().namespace);
     let mut object = Value::from(manifest.object());
@@ -311,7 +324,8 @@ fn set_count(
     })
 }
 
-/// Annotates a pod template, so that its pods are replaced after a restart by the owner, and after a revision that changed the settings of its pods.
+/// Annotates a pod template, so that its pods are replaced after a restart by the owner, and after
+/// a revision that changed the settings of its pods.
 fn mark_restarts(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     let restarts = verified.placement().restarts.as_ref();
     let restarted = restarts.and_then(|restarts| restarts.all);
@@ -337,7 +351,8 @@ fn mark_restarts(object: &mut Value, verified: &Verified<'_>, manifest: &Manifes
     }
 }
 
-/// Removes the fields that only the host's controllers write. If Hanse reverted them, the controllers would write them again, without end.
+/// Removes the fields that only the host's controllers write. If Hanse reverted them, the
+/// controllers would write them again, without end.
 fn leave_to_controllers(object: &mut Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
@@ -361,7 +376,8 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
         .find(|autoscaler| autoscaler.id == manifest.id())
     {
         set_limits(object, share, autoscaler);
-        // The share of a source is the count that its autoscaler chose last, so it must not become the minimum.
+        // The share of a source is the count that its autoscaler chose last, so it must not become
+        // the minimum.
         if let Some([min, _]) = autoscaler.id.group_kind.limit_fields()
             && spec.source.is_some()
             && object["spec"][min].as_u64() > Some(autoscaler.min.into())
@@ -374,7 +390,8 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     }
 }
 
-/// Sets the minimum and maximum replicas of an autoscaler in this host. The minimum is at least 1, unless its author lets it scale to zero.
+/// Sets the minimum and maximum replicas of an autoscaler in this host. The minimum is at least 1,
+/// unless its author lets it scale to zero.
 fn set_limits(object: &mut Value, share: &Share, autoscaler: &Autoscaler) {
     let least = share
         .of(&ScaleTarget::Object(autoscaler.target.clone()))
@@ -424,7 +441,8 @@ fn pause_keda(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) 
     }
 }
 
-/// Gives an object without labels the labels of its pods. The API server does so for these kinds, but not once Hanse has added its own labels.
+/// Gives an object without labels the labels of its pods. The API server does so for these kinds,
+/// but not once Hanse has added its own labels.
 fn default_labels(object: &mut Value) {
     let template = object.pointer("/spec/template/metadata/labels");
     if let Some(labels) = template.filter(|labels| labels.is_object()).cloned() {
@@ -449,7 +467,8 @@ fn mark(object: &mut Value, namespace: &str, marks: &Marks) {
     }
 }
 
-/// Moves `stringData` of a Secret into `data`, as the API server does. Under server-side apply a key that was removed from `stringData` would stay in `data`, because nobody owns it there.
+/// Moves `stringData` of a Secret into `data`, as the API server does. Under server-side apply a
+/// key that was removed from `stringData` would stay in `data`, because nobody owns it there.
 fn encode_string_data(object: &mut Value) {
     let Some(Value::Object(plain)) = object
         .as_object_mut()

@@ -1,4 +1,6 @@
-//! Orders the workloads of one chart in a host as if they were one workload: the main workload waits for its companions, no object is pruned that another workload of the chart is about to take over, and removal follows the waves.
+//! Orders the workloads of one chart in a host as if they were one workload: the main workload
+//! waits for its companions, no object is pruned that another workload of the chart is about to
+//! take over, and removal follows the waves.
 
 use hanse_core::{id::WorkloadKey, slice::PlacementPhase};
 
@@ -10,7 +12,8 @@ pub(super) struct Bundles<'a> {
 }
 
 impl Bundles<'_> {
-    /// Queues a round for the main workload of the companion `key`, because it may be waiting for that companion.
+    /// Queues a round for the main workload of the companion `key`, because it may be waiting for
+    /// that companion.
     pub(super) fn wake_main(&self, key: &WorkloadKey) {
         let inventories = self.stores.inventories.lock();
         let main_of = |key: &WorkloadKey| {
@@ -52,7 +55,8 @@ impl Bundles<'_> {
             .collect()
     }
 
-    /// A companion that may still take over objects of `key`, because it lacks the revision of `main`.
+    /// A companion that may still take over objects of `key`, because it lacks the revision of
+    /// `main`.
     pub(super) fn outdated_heir(
         &self,
         main: &WorkloadKey,

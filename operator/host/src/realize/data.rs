@@ -1,6 +1,10 @@
 //! The work of a host for `spec.data`, other than applying the objects of the driver.
 //!
-//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps each mover on the node of its application's pod. [`chores`] runs the jobs that create objects of their own: the image pulls of a follower, [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients away from a read-only database, and [`clones`] triggers a new clone of a database.
+//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary
+//! takes no more writes. [`mover`] keeps each mover on the node of its application's pod.
+//! [`chores`] runs the jobs that create objects of their own: the image pulls of a follower,
+//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients
+//! away from a read-only database, and [`clones`] triggers a new clone of a database.
 
 mod barrier;
 mod chores;

@@ -1,4 +1,5 @@
-//! Gives fences the cluster IP of the operators' Service, so that a pod starts without the cluster's DNS.
+//! Gives fences the cluster IP of the operators' Service, so that a pod starts without the
+//! cluster's DNS.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,7 +15,8 @@ fn service_of<'a>(address: &'a str, namespace: &str) -> Option<(&'a str, u16)> {
     Some((name, port.parse().ok()?))
 }
 
-/// Returns `cluster` with the cluster IP of each Service that its fences call. The DNS names stay, because a Service may be recreated with another IP.
+/// Returns `cluster` with the cluster IP of each Service that its fences call. The DNS names stay,
+/// because a Service may be recreated with another IP.
 pub(super) async fn with_cluster_ips(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     let services = Api::<Service>::namespaced(cluster.client.clone(), &cluster.namespace);

@@ -34,7 +34,8 @@ pub(super) fn sign(federation: &FederationId, command: &Command) -> Arc<SignedCo
 }
 
 impl Case {
-    /// Workload `acme/shop/web` with this manifest, all of it placed here at epoch 12. The host's grants allow it.
+    /// Workload `acme/shop/web` with this manifest, all of it placed here at epoch 12. The host's
+    /// grants allow it.
     pub(super) fn of(manifest: Value) -> Self {
         let slice = hanse_operator_member::fixture::slice("acme", "acme-1", 20);
         let key: WorkloadKey = "acme/shop/web".parse().unwrap();

@@ -22,7 +22,8 @@ pub(super) struct Triggers<'a> {
 }
 
 impl Triggers<'_> {
-    /// Waits until this process has a slice as the active operator, and has read this cluster's terms.
+    /// Waits until this process has a slice as the active operator, and has read this cluster's
+    /// terms.
     pub(super) async fn first_inputs(&self) {
         // The senders live as long as this process, so the waits end only with a value.
         let mut standing = self.stores.uplink.standing();
@@ -35,7 +36,8 @@ impl Triggers<'_> {
         let _ = attributes.wait_for(Option::is_some).await;
     }
 
-    /// Queues all guests at the start, when a policy changes, and when this member is revoked or attached again.
+    /// Queues all guests at the start, when a policy changes, and when this member is revoked or
+    /// attached again.
     pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
         let cluster = self.stores.cluster;
         let (terms, ledger) = (self.stores.terms, self.stores.ledger);
@@ -71,7 +73,8 @@ impl Triggers<'_> {
             if slice.members.len() > before {
                 self.stores.authors.meet(&slice);
             }
-            // Workloads that have vanished from the slice are queued too: their round drops their report and deletes nothing.
+            // Workloads that have vanished from the slice are queued too: their round drops their
+            // report and deletes nothing.
             if let Some(last) = &last {
                 agenda.mark_all(slice.changed_here(last).cloned());
                 let changed = slice.changed_here(last);
@@ -103,7 +106,8 @@ impl Triggers<'_> {
         }
     }
 
-    /// Queues the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
+    /// Queues the workloads whose Services the gateway stops reaching or reaches again, and the
+    /// sources whose capture has a new result.
     pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
         tokio::join!(
             follow_keys(self.stores.cluster.unreachable.subscribe(), agenda),
@@ -111,7 +115,8 @@ impl Triggers<'_> {
         );
     }
 
-    /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
+    /// Gives the workloads that stop with this member's lease an urgent round when the lease ends,
+    /// and when it is held again.
     pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
         let mut standing = self.stores.uplink.standing();
         let mut held = false;
@@ -140,7 +145,8 @@ impl Triggers<'_> {
     }
 }
 
-/// Whether replicas wait for the change of this workload from `last` to `slice`. The successor of a `Single` waits for its removal.
+/// Whether replicas wait for the change of this workload from `last` to `slice`. The successor of a
+/// `Single` waits for its removal.
 fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
     let before = last.placements.get(key).map(Arc::as_ref);
     let placement = slice.placements.get(key);
@@ -148,7 +154,10 @@ fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
         || slice.removals.get(key).is_some_and(|removal| removal.stops)
 }
 
-/// Whether a placement has changed in more than its epoch, or has a role for data. When a silent member is lost, its surged replicas only get a new epoch, and their rounds must not overtake those of replicas that are still missing. Data never surges, and the next primary may wait for any round of a copy.
+/// Whether a placement has changed in more than its epoch, or has a role for data. When a silent
+/// member is lost, its surged replicas only get a new epoch, and their rounds must not overtake
+/// those of replicas that are still missing. Data never surges, and the next primary may wait for
+/// any round of a copy.
 fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement) -> bool {
     let renewed = before.map(|before| AssignedPlacement {
         epoch: placement.epoch,

@@ -1,8 +1,10 @@
 //! Tests a new revision: checks its gates every five seconds, and sends the verdict to the ledger.
 //!
-//! A failure takes effect here without a quorum. The next round withdraws this host from traffic and applies the stable revision.
+//! A failure takes effect here without a quorum. The next round withdraws this host from traffic
+//! and applies the stable revision.
 //!
-//! [`order`] begins and ends a test as the rounds say, [`read`] checks the gates once, and [`calls`] has their requests.
+//! [`order`] begins and ends a test as the rounds say, [`read`] checks the gates once, and
+//! [`calls`] has their requests.
 
 mod calls;
 mod order;

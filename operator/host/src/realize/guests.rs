@@ -1,6 +1,8 @@
 //! The rules for the workloads of other owners.
 //!
-//! [`admission`] checks a guest against its grant before the guest is applied. [`namespace`] makes its namespace, with the quota and the network policies of [`limits`]. [`notice`] starts its notice period when the grant is withdrawn, and [`evict`] deletes its objects afterwards.
+//! [`admission`] checks a guest against its grant before the guest is applied. [`namespace`] makes
+//! its namespace, with the quota and the network policies of [`limits`]. [`notice`] starts its
+//! notice period when the grant is withdrawn, and [`evict`] deletes its objects afterwards.
 
 pub(super) mod admission;
 pub(super) mod evict;

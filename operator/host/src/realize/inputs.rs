@@ -1,4 +1,5 @@
-//! Gathers the inputs of a placement's verification, and asks the voters to certify the facts for which the leader alone is not trusted.
+//! Gathers the inputs of a placement's verification, and asks the voters to certify the facts for
+//! which the leader alone is not trusted.
 
 use hanse_core::{
     command::{Command, SignedCommand},
@@ -24,8 +25,8 @@ pub(super) struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
-    /// The inputs for verifying a placement. `None` while this cluster's terms are missing, or a request for the proof of a new author or
-    /// for the key of a circle is unanswered.
+    /// The inputs for verifying a placement. `None` while this cluster's terms are missing, or a
+    /// request for the proof of a new author or for the key of a circle is unanswered.
     pub(super) async fn dereference<'a>(
         &'a self,
         slice: &'a Slice,
@@ -67,7 +68,8 @@ impl Inputs<'_> {
         })
     }
 
-    /// Whether the version needs no certificate, or has one. An edit can be newer than the slice of an honest leader too, so `false` means retry, not refusal.
+    /// Whether the version needs no certificate, or has one. An edit can be newer than the slice of
+    /// an honest leader too, so `false` means retry, not refusal.
     pub(super) async fn may_apply_version(&self, slice: &Slice, verified: &Verified<'_>) -> bool {
         if !verified.needs_current_version() {
             return true;
@@ -80,7 +82,8 @@ impl Inputs<'_> {
         certified.is_ok()
     }
 
-    /// Whether the host's revision needs no certificate, or has one. A verdict can be newer than the slice of an honest leader, so `false` means retry, not refusal.
+    /// Whether the host's revision needs no certificate, or has one. A verdict can be newer than
+    /// the slice of an honest leader, so `false` means retry, not refusal.
     pub(super) async fn may_apply_revision(&self, verified: &Verified<'_>) -> bool {
         let Some(assignment) = verified.uncertified_assignment() else {
             return true;
@@ -97,7 +100,8 @@ impl Inputs<'_> {
         certified.is_ok()
     }
 
-    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader forged the higher epoch. Returns `false` if the voters did not answer.
+    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader forged the
+    /// higher epoch. Returns `false` if the voters did not answer.
     pub(super) async fn undo_forged_epoch(
         &self,
         slice: &Slice,

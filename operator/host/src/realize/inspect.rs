@@ -1,4 +1,5 @@
-//! Answers another member's request for the pods, Events or logs of a workload here, or for a session with a pod. The host itself checks the requesting member and the grant.
+//! Answers another member's request for the pods, Events or logs of a workload here, or for a
+//! session with a pod. The host itself checks the requesting member and the grant.
 
 mod logs;
 mod session;
@@ -34,11 +35,13 @@ use super::{
 /// The timeout for all calls of one request.
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The number of requests of one owner that are handled concurrently, so that no owner takes all [`INSPECTIONS_AT_ONCE`].
+/// The number of requests of one owner that are handled concurrently, so that no owner takes all
+/// [`INSPECTIONS_AT_ONCE`].
 const OF_ONE_OWNER: usize = 4;
 
-/// A request keeps its slot for this long at least, and for the time that its response takes at [`BYTES_PER_SECOND`]. So an owner can
-/// flood neither this API server nor the stream that carries the heartbeats.
+/// A request keeps its slot for this long at least, and for the time that its response takes at
+/// [`BYTES_PER_SECOND`]. So an owner can flood neither this API server nor the stream that carries
+/// the heartbeats.
 const LEAST_TURN: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: u32 = 256 * 1024;
 
@@ -124,7 +127,8 @@ impl Inspector<'_> {
         *busy.lock().entry(owner.clone()).or_default() -= 1;
     }
 
-    /// The request, if a current member of the workload's owner signed it for this host, and the grants allow it.
+    /// The request, if a current member of the workload's owner signed it for this host, and the
+    /// grants allow it.
     async fn authorize(&self, signed: &SignedRequest) -> Result<Request, Denial> {
         let slice = self.stores.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
@@ -252,7 +256,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// The pod of the workload that the name `asked` refers to, with the ports of a Service of that name.
+    /// The pod of the workload that the name `asked` refers to, with the ports of a Service of that
+    /// name.
     async fn find_target(&self, scope: &Scope, asked: &str) -> Result<(Value, Vec<Value>), Denial> {
         let missing = || {
             Denial::Refused("the workload has no such pod there: name a pod of `kubectl hanse pods`, deploy/NAME, sts/NAME or svc/NAME".into())
@@ -326,7 +331,8 @@ impl Inspector<'_> {
     }
 }
 
-/// Whether `workload` may have a session beside the `open` sessions, in a cluster of the owner `own`.
+/// Whether `workload` may have a session beside the `open` sessions, in a cluster of the owner
+/// `own`.
 fn has_room(open: &[WorkloadKey], workload: &WorkloadKey, own: &OwnerName) -> bool {
     let of_owner = || open.iter().filter(|other| other.owner == workload.owner);
     let of_namespace = of_owner().filter(|other| other.namespace == workload.namespace);

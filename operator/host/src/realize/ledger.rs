@@ -1,4 +1,5 @@
-//! The ledger as a host sees it through the uplink: the slice, this member's lease, and the confirmations that a host proposes.
+//! The ledger as a host sees it through the uplink: the slice, this member's lease, and the
+//! confirmations that a host proposes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,10 +18,12 @@ use tokio::time::timeout;
 
 use super::objects::{id::ObjectId, inventory::Inventory};
 
-/// The pause before a round waits again for an attached uplink, for the lease, or for another workload.
+/// The pause before a round waits again for an attached uplink, for the lease, or for another
+/// workload.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
-/// How long a round waits for the ledger's answer to a confirmation before another workload gets its turn.
+/// How long a round waits for the ledger's answer to a confirmation before another workload gets
+/// its turn.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
@@ -42,13 +45,15 @@ impl Ledger<'_> {
         self.slice()?.placements.get(key).cloned()
     }
 
-    /// Whether the workloads that stop with this member's lease may run. A new process inherits the lease of its predecessor on this
-    /// machine. Without a predecessor it has no lease until its first heartbeat is acknowledged, whatever the ledger says.
+    /// Whether the workloads that stop with this member's lease may run. A new process inherits the
+    /// lease of its predecessor on this machine. Without a predecessor it has no lease until its
+    /// first heartbeat is acknowledged, whatever the ledger says.
     pub(super) fn holds_lease(self) -> bool {
         !self.uplink.lease_left().is_zero()
     }
 
-    /// Whether the slice still places the workload here. A process without a slice trusts its inventories, except after the machine has rebooted.
+    /// Whether the slice still places the workload here. A process without a slice trusts its
+    /// inventories, except after the machine has rebooted.
     pub(super) fn still_hosts(self, key: &WorkloadKey) -> bool {
         match self.slice() {
             Some(slice) => slice
@@ -59,7 +64,8 @@ impl Ledger<'_> {
         }
     }
 
-    /// For how much longer the pods of a workload may keep running without the lease. Nothing starts without the lease.
+    /// For how much longer the pods of a workload may keep running without the lease. Nothing
+    /// starts without the lease.
     pub(super) fn permit_left(self, key: &WorkloadKey, inventory: &Inventory) -> Duration {
         let terms = inventory.permit.as_ref().and_then(|it| it.terms.as_ref());
         terms
@@ -67,7 +73,8 @@ impl Ledger<'_> {
             .map_or(Duration::ZERO, |(_, terms)| self.uplink.permit_left(terms))
     }
 
-    /// Maps each object of `ids` to another workload of the same owner and namespace that also wants the object in this host, if there is any.
+    /// Maps each object of `ids` to another workload of the same owner and namespace that also
+    /// wants the object in this host, if there is any.
     pub(super) fn heirs(
         self,
         key: &WorkloadKey,

@@ -3,7 +3,8 @@
 use prometheus::{HistogramOpts, HistogramVec, Registry};
 use tokio::time::Instant;
 
-/// Realizing takes a few requests to the local API server, 5 ms each when it is idle. Each request times out after 10 s.
+/// Realizing takes a few requests to the local API server, 5 ms each when it is idle. Each request
+/// times out after 10 s.
 const REALIZE_BUCKETS_SECONDS: &[f64] = &[
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
 ];
@@ -52,7 +53,8 @@ impl RealizeMetrics {
         Ok(Self { realize })
     }
 
-    /// Starts to measure one placement. A timer that is dropped without [`RealizeTimer::applied`] counts as failed.
+    /// Starts to measure one placement. A timer that is dropped without [`RealizeTimer::applied`]
+    /// counts as failed.
     pub fn time(&self) -> RealizeTimer {
         RealizeTimer {
             realize: self.realize.clone(),

@@ -1,9 +1,15 @@
-//! The objects of this cluster, of any kind. [`Objects`] discovers the served kinds, and makes the calls that read and write.
+//! The objects of this cluster, of any kind. [`Objects`] discovers the served kinds, and makes the
+//! calls that read and write.
 //!
-//! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the managers of its fields. The marks are the labels and annotations that tie an object to its workload.
-//! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds the objects of a lost inventory.
-//! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a workload's pods.
-//! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons not to delete it.
+//! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the
+//!   managers of its fields. The marks are the labels and annotations that tie an object to its
+//!   workload.
+//! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds
+//!   the objects of a lost inventory.
+//! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a
+//!   workload's pods.
+//! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons not
+//!   to delete it.
 //! - [`hold`] stops the pods of a source without changing the source's objects.
 //! - [`chart`] and [`limits`] read the settings and the bounds of the containers that Hanse adds.
 //! - [`applier`]: the `ServiceAccount` with whose permissions the objects are written.
@@ -60,7 +66,8 @@ pub(crate) struct Kind {
     pub(crate) namespaced: bool,
 }
 
-/// The value of [`names::ADOPTED_ANNOTATION`] on an object that was adopted, and then given to another workload.
+/// The value of [`names::ADOPTED_ANNOTATION`] on an object that was adopted, and then given to
+/// another workload.
 pub(crate) const HANDED_OVER: &str = "handed-over";
 
 /// The field of a `StatefulSet` that decides when Kubernetes deletes its PVCs.
@@ -71,7 +78,8 @@ pub(crate) const CLAIM_POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 pub(crate) struct Count {
     pub(crate) path: ScalePath,
     pub(crate) replicas: u32,
-    /// Whether the object is stopped, or other hosts run some of its replicas. Scaling down must then delete no PVC.
+    /// Whether the object is stopped, or other hosts run some of its replicas. Scaling down must
+    /// then delete no PVC.
     pub(crate) is_partial: bool,
 }
 
@@ -80,7 +88,8 @@ pub(crate) struct Count {
 pub(crate) enum Write<'a> {
     /// Server-side apply.
     Apply(&'a PatchParams),
-    /// A dry run of creating the object. `Conflict` means that the object is valid and already exists.
+    /// A dry run of creating the object. `Conflict` means that the object is valid and already
+    /// exists.
     TryCreate,
 }
 
@@ -132,7 +141,8 @@ const PAGE: u32 = 500;
 /// A kind in one version.
 type KindVersion = (GroupKind, String);
 
-/// Discovers a kind in `version`. Returns `NotFound` if the API server does not serve that version now.
+/// Discovers a kind in `version`. Returns `NotFound` if the API server does not serve that version
+/// now.
 pub(crate) async fn served(
     client: &Client,
     of: &GroupKind,
@@ -167,7 +177,8 @@ async fn recommended(client: &Client, of: &GroupKind) -> Result<Option<Kind>, Ca
     }))
 }
 
-/// The kind in this version or, if that is no longer served, in its group's preferred version; `NotFound` if it is not served at all.
+/// The kind in this version or, if that is no longer served, in its group's preferred version;
+/// `NotFound` if it is not served at all.
 pub(crate) async fn served_in_any_version(
     client: &Client,
     of: &GroupKind,
@@ -199,8 +210,8 @@ impl Objects {
         }
     }
 
-    /// The kind in this version; `NotFound` if this cluster does not serve it. Unknown kinds are looked up each time,
-    /// because a CRD may be installed at any moment.
+    /// The kind in this version; `NotFound` if this cluster does not serve it. Unknown kinds are
+    /// looked up each time, because a CRD may be installed at any moment.
     pub(crate) async fn kind(&self, of: &GroupKind, version: &str) -> Result<Kind, CallError> {
         let key = (of.clone(), version.to_owned());
         if let Some(found) = self.kinds.lock().get(&key) {
@@ -211,8 +222,8 @@ impl Objects {
         Ok(found)
     }
 
-    /// The kind in this version or, if that is no longer served, in its group's preferred version. `None` if the kind is
-    /// not served at all.
+    /// The kind in this version or, if that is no longer served, in its group's preferred version.
+    /// `None` if the kind is not served at all.
     pub(crate) async fn any_version(
         &self,
         of: &GroupKind,
@@ -258,7 +269,8 @@ impl Objects {
         }
     }
 
-    /// Returns the name of the first object of `kind` that matches `is_sought`. An empty `namespace` means all namespaces. Reads only metadata, in pages.
+    /// Returns the name of the first object of `kind` that matches `is_sought`. An empty
+    /// `namespace` means all namespaces. Reads only metadata, in pages.
     pub(crate) async fn find(
         &self,
         kind: &Kind,
@@ -276,7 +288,8 @@ impl Objects {
         self.visit(kind, namespace, any, visit).await
     }
 
-    /// Lists the pods that `which` selects, in pages. If `which` has a limit, reads only the first page.
+    /// Lists the pods that `which` selects, in pages. If `which` has a limit, reads only the first
+    /// page.
     pub(crate) async fn pods(
         &self,
         namespace: &str,
@@ -294,7 +307,8 @@ impl Objects {
         }
     }
 
-    /// Visits the metadata of the objects of a kind that `which` selects, until `visit` breaks. An empty `namespace` means all namespaces. Reads in pages.
+    /// Visits the metadata of the objects of a kind that `which` selects, until `visit` breaks. An
+    /// empty `namespace` means all namespaces. Reads in pages.
     pub(crate) async fn visit<T>(
         &self,
         kind: &Kind,
@@ -344,7 +358,8 @@ impl Objects {
         Ok(serde_json::to_value(answer).unwrap_or_default())
     }
 
-    /// Transfers an object to the workload `heir`, and changes only its marks. `made` is whether Hanse made the object for the first workload.
+    /// Transfers an object to the workload `heir`, and changes only its marks. `made` is whether
+    /// Hanse made the object for the first workload.
     pub(crate) async fn hand_over(
         &self,
         id: &ObjectId,
@@ -362,7 +377,8 @@ impl Objects {
         self.merge(id, version, &marks).await
     }
 
-    /// Patches only the replica count of an object, so that a problem in the rest of its manifest cannot block the scaling.
+    /// Patches only the replica count of an object, so that a problem in the rest of its manifest
+    /// cannot block the scaling.
     pub(crate) async fn scale(
         &self,
         id: &ObjectId,
@@ -371,7 +387,8 @@ impl Objects {
     ) -> Result<(), CallError> {
         let mut patch = json!({});
         count.path.set(&mut patch, json!(count.replicas));
-        // Also for the StatefulSets of other groups, such as OpenKruise's. An API server drops the field where it is unknown.
+        // Also for the StatefulSets of other groups, such as OpenKruise's. An API server drops the
+        // field where it is unknown.
         if count.is_partial && id.kind == "StatefulSet" {
             patch["spec"][CLAIM_POLICY] = json!({"whenScaled": "Retain"});
         }
@@ -402,7 +419,8 @@ impl Objects {
         }
     }
 
-    /// Removes the fence sidecar from an object's pods, and Hanse's marks from the object. The object is not deleted.
+    /// Removes the fence sidecar from an object's pods, and Hanse's marks from the object. The
+    /// object is not deleted.
     pub(crate) async fn leave(
         &self,
         id: &ObjectId,
@@ -485,7 +503,8 @@ impl Objects {
             .map(drop)
     }
 
-    /// Requests the deletion of an object and its dependents, with its UID as a precondition. Uses foreground deletion, so the object is gone only after its pods are.
+    /// Requests the deletion of an object and its dependents, with its UID as a precondition. Uses
+    /// foreground deletion, so the object is gone only after its pods are.
     pub(crate) async fn delete(
         &self,
         id: &ObjectId,

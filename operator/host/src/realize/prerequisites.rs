@@ -1,5 +1,6 @@
-//! Fits a workload's objects to this cluster: the names of its classes, the `SELinux` level and the zones of its nodes, the limits of the
-//! namespace, and the pull Secret of the operator's image. Looks for the prerequisites of a source's application before a failover needs them.
+//! Fits a workload's objects to this cluster: the names of its classes, the `SELinux` level and the
+//! zones of its nodes, the limits of the namespace, and the pull Secret of the operator's image.
+//! Looks for the prerequisites of a source's application before a failover needs them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,22 +29,26 @@ use super::{
 /// How often the prerequisites are checked. No watch shows these cluster-scoped objects.
 const SEARCH_EVERY: Duration = Duration::from_secs(30);
 
-/// How often the prerequisites are checked while one is missing, because a user then waits for the effect of a remedy.
+/// How often the prerequisites are checked while one is missing, because a user then waits for the
+/// effect of a remedy.
 const SEARCH_AGAIN: Duration = Duration::from_secs(5);
 
-/// How often the nodes are listed. A cluster seldom gets nodes with another operating system, or with GPUs in another zone.
+/// How often the nodes are listed. A cluster seldom gets nodes with another operating system, or
+/// with GPUs in another zone.
 const SAMPLE_NODES_EVERY: Duration = Duration::from_mins(10);
 const SAMPLED_NODES: u32 = 250;
 
 pub(super) struct Prerequisites<'a> {
     pub(super) stores: &'a Stores<'a>,
-    /// The `StorageClass`es and `IngressClass`es, and when they were listed. `None` inside if the operator may not list them.
+    /// The `StorageClass`es and `IngressClass`es, and when they were listed. `None` inside if the
+    /// operator may not list them.
     pub(super) classes: Mutex<Option<(Instant, Option<Arc<Classes>>)>>,
     /// The facts about the nodes, and when the nodes were listed.
     pub(super) nodes: Mutex<Option<(Instant, Arc<Nodes>)>>,
 }
 
-/// The facts about all nodes that this process has seen. No fact is forgotten, because each change restarts pods.
+/// The facts about all nodes that this process has seen. No fact is forgotten, because each change
+/// restarts pods.
 #[derive(Clone, Default)]
 pub(super) struct Nodes {
     /// Whether a node separates pods by `SELinux` categories.
@@ -72,7 +77,8 @@ impl Checked {
     }
 }
 
-/// Whether a binding has a `ServiceAccount` of `namespace` as a subject. The host may have a binding of that name for its own release.
+/// Whether a binding has a `ServiceAccount` of `namespace` as a subject. The host may have a
+/// binding of that name for its own release.
 fn binds_in(binding: &Value, namespace: &str) -> bool {
     let mut subjects = binding["subjects"].as_array().into_iter().flatten();
     subjects.any(|subject| {
@@ -81,7 +87,8 @@ fn binds_in(binding: &Value, namespace: &str) -> bool {
     })
 }
 
-/// The account that a release's `binding` is most likely for: charts give both the same name, or begin the binding's name with it.
+/// The account that a release's `binding` is most likely for: charts give both the same name, or
+/// begin the binding's name with it.
 fn account_of<'a>(spec: &'a WorkloadSpec, binding: &Prerequisite) -> &'a str {
     let accounts = spec
         .manifests
@@ -148,7 +155,8 @@ impl Prerequisites<'_> {
             None => self.search(built, &needed, classes.as_deref()).await,
         };
         workloads.update(key, |state| {
-            // A class may have got its alias since the last search, so all objects are applied again.
+            // A class may have got its alias since the last search, so all objects are applied
+            // again.
             if let Some(record) = state
                 .record
                 .as_mut()
@@ -169,7 +177,8 @@ impl Prerequisites<'_> {
         })
     }
 
-    /// Fits the fences, the guards and the movers to the limits of their namespace, which this round may be about to create.
+    /// Fits the fences, the guards and the movers to the limits of their namespace, which this
+    /// round may be about to create.
     async fn fit_containers(&self, built: &mut Built<'_>) -> Result<(), CallError> {
         let (consent, stores) = (built.verified.consent(), self.stores);
         let mut limits = match stores.limits.of(stores.client, &consent.namespace).await {
@@ -211,7 +220,8 @@ impl Prerequisites<'_> {
         Ok(())
     }
 
-    /// Adds the Secret with which the nodes pull the image of the fences, the guards and the movers.
+    /// Adds the Secret with which the nodes pull the image of the fences, the guards and the
+    /// movers.
     async fn share_pull_secret(&self, built: &mut Built<'_>) -> Result<(), CallError> {
         let (stores, key) = (self.stores, built.verified.key());
         let secret = stores.pull_secret(key).await?;
@@ -229,7 +239,8 @@ impl Prerequisites<'_> {
             stores
                 .add_pull_secret(key, &wanted.id.namespace, &accounts, &mut wanted.object)
                 .await?;
-            // A new registry login and a change of a ServiceAccount come without a new generation of the workload.
+            // A new registry login and a change of a ServiceAccount come without a new generation
+            // of the workload.
             let is_secret = wanted.id.is("", "Secret") && wanted.id.name == secret.name;
             let is_outdated = stores.live.get(&wanted.id).is_some_and(|live| {
                 if is_secret {

@@ -1,4 +1,5 @@
-//! Runs the rehearsals that the owners of workloads ask for. A rehearsal lives in this process alone, and only while the plugin asks about it.
+//! Runs the rehearsals that the owners of workloads ask for. A rehearsal lives in this process
+//! alone, and only while the plugin asks about it.
 
 mod cast;
 mod steps;
@@ -42,7 +43,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(45);
 /// The timeout for the deletion of a namespace.
 const REMOVED_WITHIN: Duration = Duration::from_mins(3);
 
-/// How often leftover namespaces are deleted. A leftover has production's data and Secrets, so a failed removal is repeated well within [`REMOVED_WITHIN`].
+/// How often leftover namespaces are deleted. A leftover has production's data and Secrets, so a
+/// failed removal is repeated well within [`REMOVED_WITHIN`].
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -77,7 +79,8 @@ impl<'a> Rehearsals<'a> {
 }
 
 impl Rehearsals<'_> {
-    /// Returns the progress of the rehearsal `id`. Starts that rehearsal if it is new and `plan` is given.
+    /// Returns the progress of the rehearsal `id`. Starts that rehearsal if it is new and `plan` is
+    /// given.
     pub(super) fn ask(
         &self,
         key: &WorkloadKey,
@@ -93,7 +96,8 @@ impl Rehearsals<'_> {
             .filter(|(_, entry)| entry.progress.verdict.is_none())
             .map(|(key, _)| key.owner.clone())
             .collect();
-        // A guest gets one rehearsal at a time, because each rehearsal gets the quota of the guest's namespace once more.
+        // A guest gets one rehearsal at a time, because each rehearsal gets the quota of the
+        // guest's namespace once more.
         let has_turn = key.owner == self.stores.cluster.owner || !running.contains(&key.owner);
         match (entries.get_mut(key), plan) {
             (Some(entry), _) if entry.id == id => {
@@ -123,7 +127,8 @@ impl Rehearsals<'_> {
         }
     }
 
-    /// Runs the new rehearsals until `stop`, and removes the leftovers of earlier rehearsals and processes.
+    /// Runs the new rehearsals until `stop`, and removes the leftovers of earlier rehearsals and
+    /// processes.
     pub(super) async fn run(&self, stop: &CancellationToken) {
         let rehearse = |key: WorkloadKey| async move {
             let verdict = Box::pin(self.rehearse(&key)).await;
@@ -147,7 +152,8 @@ impl Rehearsals<'_> {
         }
     }
 
-    /// Deletes the namespace of each rehearsal that does not run. Returns whether all namespaces of rehearsals are being deleted.
+    /// Deletes the namespace of each rehearsal that does not run. Returns whether all namespaces of
+    /// rehearsals are being deleted.
     async fn sweep(&self) -> Result<bool, CallError> {
         let (api, which) = (
             self.namespaces(),
@@ -227,7 +233,8 @@ impl Rehearsals<'_> {
         verdict
     }
 
-    /// Waits until the rehearsal has to end early, and returns the reason. A real failover needs the capacity and the movers.
+    /// Waits until the rehearsal has to end early, and returns the reason. A real failover needs
+    /// the capacity and the movers.
     async fn interruption(&self, key: &WorkloadKey) -> &'static str {
         let role = || {
             self.stores

@@ -1,6 +1,9 @@
 //! Removes a workload from this host, and confirms that to the ledger.
 //!
-//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the removal of workloads whose placement the ledger has lost. Both run concurrently with the rounds. [`leave`] and [`keep`] handle the application and the copies that outlive a deletion.
+//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends,
+//! and [`strays`] asks the ledger for the removal of workloads whose placement the ledger has lost.
+//! Both run concurrently with the rounds. [`leave`] and [`keep`] handle the application and the
+//! copies that outlive a deletion.
 
 mod keep;
 mod leave;
@@ -56,7 +59,9 @@ pub(super) struct Remover<'a> {
 impl Remover<'_> {
     /// Removes the objects that the inventory names, then confirms the removal to the ledger.
     pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        // The host checks itself that only a deletion erases PVCs. The same rule in the ledger binds only an honest leader, and only the removals of a deletion always get a certificate.
+        // The host checks itself that only a deletion erases PVCs. The same rule in the ledger
+        // binds only an honest leader, and only the removals of a deletion always get a
+        // certificate.
         if removal.erases && !(removal.deleted && self.may_remove(key, removal).await) {
             return Next::Retry;
         }
@@ -147,7 +152,9 @@ impl Remover<'_> {
         Ok(Some(Next::After(WATCH_FAILED)))
     }
 
-    /// Whether the removal needs no certificate, or has one. The leader alone may decide a move that keeps the PVCs. A deletion, and the loss of a PVC, follow from commands of the owner, so most voters have to confirm them.
+    /// Whether the removal needs no certificate, or has one. The leader alone may decide a move
+    /// that keeps the PVCs. A deletion, and the loss of a PVC, follow from commands of the owner,
+    /// so most voters have to confirm them.
     async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
         let workloads = self.stores.workloads;
         let has_kept_copy = self
@@ -183,7 +190,8 @@ impl Remover<'_> {
         slice.is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
     }
 
-    /// Tells the ledger about the tasks that completed here before a move, so that the next host does not run them again.
+    /// Tells the ledger about the tasks that completed here before a move, so that the next host
+    /// does not run them again.
     async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
         let ledger = self.stores.ledger;
         let completed =
@@ -205,7 +213,8 @@ impl Remover<'_> {
                 .await
     }
 
-    /// Removes the objects, then the inventory, then the namespace made for a guest. Returns a message for each object that is still there.
+    /// Removes the objects, then the inventory, then the namespace made for a guest. Returns a
+    /// message for each object that is still there.
     async fn remove_objects(
         &self,
         key: &WorkloadKey,
@@ -245,7 +254,8 @@ impl Remover<'_> {
         }
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
-            // Annotates the namespace before the first object loses its marks: afterwards nothing shows that the object was meant to stay.
+            // Annotates the namespace before the first object loses its marks: afterwards nothing
+            // shows that the object was meant to stay.
             namespace::keep(self.stores.client, &made).await?;
         }
         if !is_former_source
@@ -295,7 +305,8 @@ impl Remover<'_> {
         Ok(Vec::new())
     }
 
-    /// While the removal of a companion waits, transfers its objects to the other workloads that want them. Those workloads cannot become ready without these objects.
+    /// While the removal of a companion waits, transfers its objects to the other workloads that
+    /// want them. Those workloads cannot become ready without these objects.
     async fn hand_over(
         &self,
         key: &WorkloadKey,

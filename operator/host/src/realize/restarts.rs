@@ -1,4 +1,5 @@
-//! Deletes single pods, so that their controllers recreate them: a pod for which its controller waits forever, and a pod that the owner names.
+//! Deletes single pods, so that their controllers recreate them: a pod for which its controller
+//! waits forever, and a pod that the owner names.
 
 use hanse_core::{
     health::{
@@ -36,7 +37,8 @@ pub(super) fn ordered_objects(verified: &Verified<'_>) -> Vec<ObjectId> {
 }
 
 impl Restarts<'_> {
-    /// Deletes one stuck pod of each of the [`ordered_objects`]. Asks for another round while a pod may get stuck.
+    /// Deletes one stuck pod of each of the [`ordered_objects`]. Asks for another round while a pod
+    /// may get stuck.
     pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> Next {
         let mut due = Next::Done;
         for id in ordered.iter().filter(|id| self.stores.live.is_of(id, key)) {
@@ -77,7 +79,8 @@ impl Restarts<'_> {
         let stuck = if is_set {
             stuck_in_set(object, &pods, now)
         } else {
-            // Each change of the role or of the synchronous set changes the object too, just while its pod restarts.
+            // Each change of the role or of the synchronous set changes the object too, just while
+            // its pod restarts.
             stuck_in_database(object, &pods, names::FIELD_MANAGER)
                 .filter(|pod| is_stuck_for_long(pod, now))
         };
@@ -109,7 +112,8 @@ impl Restarts<'_> {
         };
         let objects = self.stores.inventories.live_objects(key, self.stores.live);
         let scope = Scope::read(self.stores.client, &objects).await?;
-        // The successor of the pod may have the same name, so the request is recorded before the deletion.
+        // The successor of the pod may have the same name, so the request is recorded before the
+        // deletion.
         known.restarted = Some(asked.epoch);
         self.stores.inventories.store(key, known).await?;
         match scope

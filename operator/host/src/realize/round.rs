@@ -1,4 +1,5 @@
-//! One round: one reconcile, which takes a placement from the slice to its report. [`Rounds::run`] chooses between realizing and removing.
+//! One round: one reconcile, which takes a placement from the slice to its report. [`Rounds::run`]
+//! chooses between realizing and removing.
 
 mod tasks;
 mod warnings;
@@ -110,7 +111,8 @@ impl Rounds<'_> {
             return Next::After(wait);
         }
         match (placement, removal) {
-            // Later primaries wait for this confirmation, so it is sent even if the placement is refused.
+            // Later primaries wait for this confirmation, so it is sent even if the placement is
+            // refused.
             (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
                 Box::pin(self.keep_tenure(&slice, key, placement)).await;
                 self.copies.confirm_demotion(key, removal).await
@@ -125,7 +127,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Realizes a placement, and runs the steps of its tenure before and afterwards. Those steps run even if the placement is refused.
+    /// Realizes a placement, and runs the steps of its tenure before and afterwards. Those steps
+    /// run even if the placement is refused.
     async fn keep_tenure(
         &self,
         slice: &Slice,
@@ -162,7 +165,8 @@ impl Rounds<'_> {
         })
     }
 
-    /// Verifies, builds, applies and reports a placement. A step that needs another round returns the time at which that round is due.
+    /// Verifies, builds, applies and reports a placement. A step that needs another round returns
+    /// the time at which that round is due.
     async fn realize(
         &self,
         slice: &Slice,
@@ -240,7 +244,8 @@ impl Rounds<'_> {
         due.sooner(movers_due).sooner(checked.next())
     }
 
-    /// Deletes the instances of a database that is to be cloned anew. An error ends the round, and says when to retry.
+    /// Deletes the instances of a database that is to be cloned anew. An error ends the round, and
+    /// says when to retry.
     async fn discard_database(&self, verified: &Verified<'_>) -> Result<(), Next> {
         let (key, mut findings) = (verified.key(), Findings::default());
         match self.copies.clone_anew(verified).await {
@@ -255,7 +260,8 @@ impl Rounds<'_> {
         Err(Next::After(2 * LOOK_AGAIN))
     }
 
-    /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.
+    /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or
+    /// that an ACME challenge has expired.
     async fn resolve_host_names(&self, key: &WorkloadKey) -> Next {
         let (workloads, client) = (self.stores.workloads, self.stores.client);
         let resolving = workloads.resolve_targets(key, self.stores.live, client);
@@ -265,7 +271,9 @@ impl Rounds<'_> {
         Next::Done
     }
 
-    /// Tells the ledger about the `ended` tasks and of a demotion, restarts the pods that the owner names, and stores the start of a primary. An error replaces the due times of the earlier steps.
+    /// Tells the ledger of the `ended` tasks and of a demotion, restarts the pods that the owner
+    /// names, and stores the start of a primary. An error replaces the due times of the earlier
+    /// steps.
     async fn conclude(
         &self,
         slice: &Slice,
@@ -293,7 +301,8 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    /// Returns the verified placement, if this host may apply it now. Otherwise reports the cause, and returns the time at which the next round is due.
+    /// Returns the verified placement, if this host may apply it now. Otherwise reports the cause,
+    /// and returns the time at which the next round is due.
     async fn admit<'p>(
         &'p self,
         slice: &'p Slice,
@@ -301,7 +310,8 @@ impl Rounds<'_> {
         placement: &'p AssignedPlacement,
     ) -> Result<Verified<'p>, Next> {
         let inventories = self.stores.inventories;
-        // The stopper is stopping the workload concurrently with this round, whatever else is wrong with it.
+        // The stopper is stopping the workload concurrently with this round, whatever else is wrong
+        // with it.
         let runs_single = inventories.has(key, Inventory::stops_with_lease);
         if runs_single && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
@@ -333,7 +343,8 @@ impl Rounds<'_> {
         Ok(verified)
     }
 
-    /// Refuses a workload whose namespace somebody else uses, before any step reads or writes there.
+    /// Refuses a workload whose namespace somebody else uses, before any step reads or writes
+    /// there.
     async fn check_namespace(&self, verified: &Verified<'_>) -> Result<(), Next> {
         let (key, name) = (verified.key(), &verified.consent().namespace);
         let is_inside = self.stores.workloads.with(key, |state| {
@@ -375,7 +386,8 @@ impl Rounds<'_> {
         if may_pass { Next::Retry } else { Next::Done }
     }
 
-    /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
+    /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be
+    /// acknowledged just after the lease has ended.
     fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
         let runs_on = self.stores.inventories.has(key, |known| {
             !self.stores.ledger.permit_left(key, known).is_zero()

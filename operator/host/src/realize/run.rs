@@ -46,7 +46,8 @@ use super::{
     trial::Trials,
 };
 
-/// The number of concurrent rounds: enough to hide the latency of an API server, and few enough to leave it capacity for its other clients.
+/// The number of concurrent rounds: enough to hide the latency of an API server, and few enough to
+/// leave it capacity for its other clients.
 const ROUNDS: usize = 16;
 
 /// Realizes this member's placements until `stop` is cancelled.
@@ -142,7 +143,8 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
         bundles,
         reporter,
     };
-    // The objects of the readable inventories stop with the lease, also while another inventory cannot be read.
+    // The objects of the readable inventories stop with the lease, also while another inventory
+    // cannot be read.
     tokio::join!(
         stop.run_until_cancelled(rounds.stopper.keep_stopped()),
         run_rounds(&rounds, stop).boxed()
@@ -165,7 +167,8 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     if stop.run_until_cancelled(reading).await.is_none() {
         return;
     }
-    // Until the slice and the terms are known, nothing is applied, and only guests under notice are removed.
+    // Until the slice and the terms are known, nothing is applied, and only guests under notice are
+    // removed.
     tokio::select! {
         biased;
         () = stop.cancelled() => return,
@@ -195,7 +198,8 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     );
 }
 
-/// Evicts guests whose notice period has expired, in a process that has no slice, because its member is cut off or revoked.
+/// Evicts guests whose notice period has expired, in a process that has no slice, because its
+/// member is cut off or revoked.
 async fn serve_notices(guests: &Guests<'_>, triggers: &Triggers<'_>, stop: &CancellationToken) {
     let agenda = Agenda::new();
     let round = |key| async move { guests.with_notice(&key, async { Next::Done }).await };

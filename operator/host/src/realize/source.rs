@@ -1,6 +1,11 @@
 //! The round of a workload in its source, where another tool deploys the objects of its manifests.
 //!
-//! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`]. [`trial`] proves beforehand that a fence gets its pass. [`database`] gives a `Cluster` its role in the same way. [`volumes`] notices deleted PVCs, and [`restore`] recreates deleted objects. [`takeover`] moves the source, with the [`records`] of Helm, and [`departure`] ends Hanse's part in the source.
+//! Hanse only labels these objects, so that the watches and the gateway see them. It applies the
+//! objects of the data driver, and holds the pods of a `Single` while another member may run the
+//! workload. [`fences`] gives these pods their fences, through [`admission`]. [`trial`] proves
+//! beforehand that a fence gets its pass. [`database`] gives a `Cluster` its role in the same way.
+//! [`volumes`] notices deleted PVCs, and [`restore`] recreates deleted objects. [`takeover`] moves
+//! the source, with the [`records`] of Helm, and [`departure`] ends Hanse's part in the source.
 
 pub(super) mod admission;
 mod database;
@@ -49,7 +54,8 @@ const PASSIVE_KINDS: [&str; 6] = [
     "ServiceAccount",
 ];
 
-/// How often a source is checked. No watch shows a deleted hold, or an object that an upgrade has recreated without Hanse's labels.
+/// How often a source is checked. No watch shows a deleted hold, or an object that an upgrade has
+/// recreated without Hanse's labels.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 
 pub(super) struct Sources<'a> {
@@ -58,7 +64,8 @@ pub(super) struct Sources<'a> {
 
 /// This member's role for a workload with a source, before the round's objects are applied.
 pub(super) enum Part {
-    /// This member is an ordinary host. The string is the reason why it cannot become the source yet.
+    /// This member is an ordinary host. The string is the reason why it cannot become the source
+    /// yet.
     Host(Option<String>),
     Source(Box<Prepared>),
     /// This member was the source, and still has that source's hold.
@@ -133,7 +140,8 @@ fn apply_nothing(built: &mut Built<'_>) {
 }
 
 impl Sources<'_> {
-    /// Determines this member's role. In the source, removes the objects that the other tool deploys from `built`.
+    /// Determines this member's role. In the source, removes the objects that the other tool
+    /// deploys from `built`.
     pub(super) async fn prepare(&self, built: &mut Built<'_>, awaits_promotion: bool) -> Part {
         let key = built.verified.key();
         if !built
@@ -182,7 +190,8 @@ impl Sources<'_> {
             apply_nothing(built);
             return Part::Waiting(wait.map(Some));
         }
-        // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
+        // A follower's mover would overwrite the files of running pods, and copies need a hold that
+        // works.
         let serves = built.verified.placement().role.is_some_and(Role::serves);
         if !matches!(prepared.pending, Ok(None)) && (prepared.observed.runs || !serves) {
             apply_nothing(built);
@@ -190,7 +199,8 @@ impl Sources<'_> {
         Part::Source(Box::new(prepared))
     }
 
-    /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait that keeps the source from being recorded.
+    /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait
+    /// that keeps the source from being recorded.
     async fn prepare_source(
         &self,
         built: &mut Built<'_>,
@@ -224,7 +234,9 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Whether the namespace's administrator consents. A consent stays for the objects and pods that it has covered, because `GitOps` may prune the label. Also ensures that the namespace has the label that the webhook selects.
+    /// Whether the namespace's administrator consents. A consent stays for the objects and pods
+    /// that it has covered, because `GitOps` may prune the label. Also ensures that the namespace
+    /// has the label that the webhook selects.
     async fn has_consent(
         &self,
         observed: &Observed,
@@ -335,7 +347,8 @@ impl Sources<'_> {
                 findings.unprepared = cause;
                 return Next::After(fences::CHECK_EVERY);
             }
-            // Until the round has no findings, an object may have the replicas of the source, or may have left the release.
+            // Until the round has no findings, an object may have the replicas of the source, or
+            // may have left the release.
             Part::Former(observed, Ok(None))
                 if findings.is_empty() && findings.lingering.is_empty() =>
             {
@@ -378,7 +391,8 @@ impl Sources<'_> {
                         self.require_fences(&holder, fencing, true, false).await?;
                 }
                 if findings.unprepared.is_none() {
-                    // The handover takes Hanse's fields out of a `Cluster`, so the webhook has to renew them already.
+                    // The handover takes Hanse's fields out of a `Cluster`, so the webhook has to
+                    // renew them already.
                     self.set_up_database(key, &prepared.observed, true).await?;
                     Box::pin(self.hand_over(key, handover)).await?;
                 }
@@ -433,14 +447,16 @@ impl Sources<'_> {
         Ok(pending)
     }
 
-    /// Whether a controller of the application may be backing off after a denied pod. Reads only the watch cache.
+    /// Whether a controller of the application may be backing off after a denied pod. Reads only
+    /// the watch cache.
     fn has_backoff(&self, observed: &Observed) -> bool {
         let objects = observed.objects.iter();
         let mut live = objects.filter_map(|(id, _)| self.stores.live.get(id));
         live.any(|object| may_back_off(&object))
     }
 
-    /// Closes the hold on the pods of a `Single` that another member may start. Returns the cause of a wait.
+    /// Closes the hold on the pods of a `Single` that another member may start. Returns the cause
+    /// of a wait.
     pub(super) async fn stop(
         &self,
         key: &WorkloadKey,
@@ -477,7 +493,8 @@ impl Sources<'_> {
     }
 }
 
-/// Creates the applier's `RoleBinding`. The applier normally gets it with its first object, but the hold comes before that object.
+/// Creates the applier's `RoleBinding`. The applier normally gets it with its first object, but the
+/// hold comes before that object.
 async fn bind(bindings: &Bindings, cluster: &Cluster, namespace: &str) -> Result<(), CallError> {
     if let Some(role) = &cluster.isolation.workload_role {
         bindings.ensure(&cluster.client, namespace, role).await?;

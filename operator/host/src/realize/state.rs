@@ -1,7 +1,8 @@
 //! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
 //!
-//! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state of the copy of the data, [`chore`] the
-//! snapshots and saves of that data, and [`revision`] the test of a revision.
+//! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state
+//! of the copy of the data, [`chore`] the snapshots and saves of that data, and [`revision`] the
+//! test of a revision.
 
 pub(super) mod chore;
 pub(super) mod copy;
@@ -35,7 +36,8 @@ pub(super) struct WorkloadState {
     /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
-    /// The state of this member's copy of the data, with one part for each data driver, in the order of the drivers.
+    /// The state of this member's copy of the data, with one part for each data driver, in the
+    /// order of the drivers.
     pub(super) copies: Vec<Watched>,
     /// Whether the workload has another namespace here, and its pods depend on the original name.
     is_renamed: bool,
@@ -49,7 +51,8 @@ pub(super) struct WorkloadState {
     pub(super) certified_removal: Option<Removal>,
 }
 
-/// The state of an application whose pods cannot be scheduled: since when, and whether the mover is off its node meanwhile.
+/// The state of an application whose pods cannot be scheduled: since when, and whether the mover is
+/// off its node meanwhile.
 #[derive(Clone, Copy)]
 pub(super) struct Unschedulable {
     pub(super) since: Instant,
@@ -74,7 +77,8 @@ pub(super) struct Missing {
     pub(super) words: Option<String>,
 }
 
-/// The states of all workloads, under one lock. A closure that gets a state must not call these methods.
+/// The states of all workloads, under one lock. A closure that gets a state must not call these
+/// methods.
 #[derive(Default)]
 pub(super) struct Workloads {
     states: Mutex<BTreeMap<WorkloadKey, WorkloadState>>,
@@ -135,7 +139,8 @@ impl Workloads {
         self.with(key, |state| Some(state.is_renamed)) == Some(true)
     }
 
-    /// Compiles the health rules of a verified placement, unless the rules of its generation and revision are compiled.
+    /// Compiles the health rules of a verified placement, unless the rules of its generation and
+    /// revision are compiled.
     pub(super) fn learn_rules(&self, verified: &Verified<'_>) {
         let key = verified.key();
         let version = (verified.placement().generation, verified.spec().revision());

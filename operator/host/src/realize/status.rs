@@ -1,6 +1,8 @@
 //! The last step of a round: the report about a placement, which the uplink sends to the leader.
 //!
-//! [`Reporter`] gathers the facts: the [`health`] of the objects, the [`findings`] of the round, the problems of [`pods`], and the state of the gateway, the data and the host names. [`report::build`] makes the report from them.
+//! [`Reporter`] gathers the facts: the [`health`] of the objects, the [`findings`] of the round,
+//! the problems of [`pods`], and the state of the gateway, the data and the host names.
+//! [`report::build`] makes the report from them.
 
 pub(super) mod findings;
 mod health;
@@ -34,7 +36,8 @@ pub(super) struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns the time at which its findings or its pods must be checked again.
+    /// Reports a placement that a round has applied, with the `warnings` about its specification.
+    /// Returns the time at which its findings or its pods must be checked again.
     pub(super) async fn applied(
         &self,
         key: &WorkloadKey,
@@ -99,7 +102,8 @@ impl Reporter<'_> {
         self.publish(key, report::of_removal(epoch), outcome);
     }
 
-    /// Builds the report, and sends it if it has changed. A failure is logged once, not with each attempt.
+    /// Builds the report, and sends it if it has changed. A failure is logged once, not with each
+    /// attempt.
     fn publish(&self, key: &WorkloadKey, health: PlacementReport, outcome: Outcome<'_>) {
         let cluster = self.stores.cluster;
         let is_ready = health.phase == PlacementPhase::Ready
@@ -135,7 +139,8 @@ impl Reporter<'_> {
         self.stores.uplink.report(reports.clone());
     }
 
-    /// The report about the workload's revision, and whether traffic has to stay away from this host.
+    /// The report about the workload's revision, and whether traffic has to stay away from this
+    /// host.
     fn note_revision(
         &self,
         key: &WorkloadKey,
@@ -209,7 +214,8 @@ impl Reporter<'_> {
             .then_some(report.phase)
     }
 
-    /// Drops the report and the state of each of `keys` that has neither a placement nor a removal here.
+    /// Drops the report and the state of each of `keys` that has neither a placement nor a removal
+    /// here.
     pub(super) fn forget_departed<'k>(
         &self,
         slice: &Slice,

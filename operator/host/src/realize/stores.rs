@@ -44,13 +44,15 @@ pub(crate) struct Stores<'a> {
 }
 
 impl Stores<'_> {
-    /// The Secret with which the pods of a workload pull the operator's image; `None` unless the chart shares its pull Secrets.
+    /// The Secret with which the pods of a workload pull the operator's image; `None` unless the
+    /// chart shares its pull Secrets.
     pub(crate) async fn pull_secret(&self, key: &WorkloadKey) -> Result<Option<Value>, CallError> {
         let chart = self.chart.get(self.cluster).await?;
         Ok(chart.logins.as_ref().map(|logins| logins.secret(key)))
     }
 
-    /// Adds the workload's pull Secret to the pods of `object` that need it. `accounts` are the `ServiceAccounts` that may not exist in `namespace` yet.
+    /// Adds the workload's pull Secret to the pods of `object` that need it. `accounts` are the
+    /// `ServiceAccounts` that may not exist in `namespace` yet.
     pub(crate) async fn add_pull_secret(
         &self,
         key: &WorkloadKey,
@@ -80,7 +82,8 @@ impl Stores<'_> {
         Ok(())
     }
 
-    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission assigns the users of this workload.
+    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission
+    /// assigns the users of this workload.
     pub(crate) fn leave_users(&self, key: &WorkloadKey, object: &mut Value) {
         if let Some(fence) = &self.cluster.fence
             && self.inventories.has(key, |known| known.has_assigned_users)

@@ -1,4 +1,6 @@
-//! The host's side of a tenure, the terms on which a `Single` outlasts its host's lease (docs/adr/0059). The host waits until its promises to former hosts have expired, stores its terms, and confirms them.
+//! The host's side of a tenure, the terms on which a `Single` outlasts its host's lease
+//! (docs/adr/0059). The host waits until its promises to former hosts have expired, stores its
+//! terms, and confirms them.
 
 use std::time::Duration;
 
@@ -96,7 +98,8 @@ impl Tenures<'_> {
         Ok(())
     }
 
-    /// Confirms the stored terms, once nothing here relies on earlier terms. Returns whether the ledger waits for no confirmation.
+    /// Confirms the stored terms, once nothing here relies on earlier terms. Returns whether the
+    /// ledger waits for no confirmation.
     pub(super) async fn confirm(
         &self,
         slice: &Slice,
@@ -112,7 +115,8 @@ impl Tenures<'_> {
             return Ok(true);
         };
         if orders.has_fences {
-            // The other operator may be cut off, and give passes by the earlier terms until it notices that.
+            // The other operator may be cut off, and give passes by the earlier terms until it
+            // notices that.
             let noticed = slice
                 .federation
                 .timings
@@ -132,7 +136,8 @@ impl Tenures<'_> {
         Ok(false)
     }
 
-    /// Finds out whether the workload's fences have a pass that is extended by the terms of `epoch`.
+    /// Finds out whether the workload's fences have a pass that is extended by the terms of
+    /// `epoch`.
     pub(super) async fn call_roll(
         &self,
         key: &WorkloadKey,

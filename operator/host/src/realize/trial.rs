@@ -1,4 +1,5 @@
-//! Answers the leader's trials. A trial asks how this cluster would change under a placement that nobody has decided.
+//! Answers the leader's trials. A trial asks how this cluster would change under a placement that
+//! nobody has decided.
 
 use std::time::Duration;
 
@@ -41,7 +42,8 @@ impl Trials<'_> {
         }
     }
 
-    /// Dry-runs the placement of a trial. The error says why this host would refuse the whole workload.
+    /// Dry-runs the placement of a trial. The error says why this host would refuse the whole
+    /// workload.
     async fn try_out(&self, trial: &Trial) -> Result<Tried, String> {
         let ledger = self.stores.ledger;
         let Trial {

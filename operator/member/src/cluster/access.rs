@@ -33,7 +33,8 @@ pub struct Cluster {
     pub member: MemberName,
     /// Its owner.
     pub owner: OwnerName,
-    /// The image of the fence in the pods of `Single` workloads; `None` if this operator has no such setting.
+    /// The image of the fence in the pods of `Single` workloads; `None` if this operator has no
+    /// such setting.
     pub fence: Option<FenceImage>,
     /// How workloads are kept inside their namespaces.
     pub isolation: Isolation,
@@ -68,7 +69,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A recorder that knows no earlier Event. A used recorder counts an Event with the same reason as another occurrence of the first Event, and keeps the note of the first Event.
+    /// A recorder that knows no earlier Event. A used recorder counts an Event with the same reason
+    /// as another occurrence of the first Event, and keeps the note of the first Event.
     #[must_use]
     pub fn new_recorder(client: &Client, member: &MemberName) -> Recorder {
         let reporter = Reporter {

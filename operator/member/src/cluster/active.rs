@@ -1,4 +1,5 @@
-//! The election of the active operator among the operators of one member. A `Lease` object names the active operator.
+//! The election of the active operator among the operators of one member. A `Lease` object names
+//! the active operator.
 //!
 //! ```text
 //!  Elector ── takes, renews ──► Lease
@@ -6,7 +7,11 @@
 //!     └─► guard(): a client that calls only while the Lease is held
 //! ```
 //!
-//! Guarantee: a guarded client begins no call after the `Lease` has expired, counted from its last renewal. So two operators of a member never act at once, even after a process was paused or the API server was unavailable. An operator that cannot renew the `Lease` keeps the active role until it reads that another operator has the role, because no operator can act while the API server is unavailable.
+//! Guarantee: a guarded client begins no call after the `Lease` has expired, counted from its last
+//! renewal. So two operators of a member never act at once, even after a process was paused or the
+//! API server was unavailable. An operator that cannot renew the `Lease` keeps the active role
+//! until it reads that another operator has the role, because no operator can act while the API
+//! server is unavailable.
 
 use std::time::Duration;
 
@@ -31,7 +36,8 @@ use super::{
 };
 use crate::{environment::Clock, settings::Shared};
 
-/// How long giving up the `Lease` may take when the operator stops. If it fails, the standby waits until it is over.
+/// How long giving up the `Lease` may take when the operator stops. If it fails, the standby waits
+/// until it is over.
 const GIVE_UP_WITHIN: Duration = Duration::from_secs(1);
 
 /// Takes and renews the `Lease` object, and publishes whether this operator is the active one.
@@ -44,8 +50,8 @@ pub struct Elector {
 }
 
 impl Elector {
-    /// An elector for the `Lease` in `namespace` that the operators of this member share. Until the API server has answered, this
-    /// operator is a standby.
+    /// An elector for the `Lease` in `namespace` that the operators of this member share. Until the
+    /// API server has answered, this operator is a standby.
     #[must_use]
     pub fn new(client: Client, namespace: &str, shared: Shared, clock: Clock) -> Self {
         Self {
@@ -69,7 +75,8 @@ impl Elector {
         let _ = self.role.subscribe().wait_for(|now| *now == role).await;
     }
 
-    /// `client`, whose calls wait until this operator is certain to be the active one, and fail when it is not.
+    /// `client`, whose calls wait until this operator is certain to be the active one, and fail
+    /// when it is not.
     #[must_use]
     pub fn guard(&self, client: &Client) -> Client {
         let namespace = client.default_namespace().to_owned();
@@ -85,8 +92,8 @@ impl Elector {
         Client::new(guarded, namespace)
     }
 
-    /// Takes part until `stop`. `facts` tell how long the `Lease` is valid after it was renewed, and whether the federation hears this
-    /// operator and not the active one.
+    /// Takes part until `stop`. `facts` tell how long the `Lease` is valid after it was renewed,
+    /// and whether the federation hears this operator and not the active one.
     pub async fn keep(&self, facts: impl Fn() -> (Duration, bool), stop: &CancellationToken) {
         let started = Instant::now();
         let mut candidate = Candidate::new(self.shared.operator.clone());
@@ -138,7 +145,8 @@ impl Elector {
         Ok(step)
     }
 
-    /// Writes `holder` into the object as it was read: it fails if another operator wrote meanwhile.
+    /// Writes `holder` into the object as it was read: it fails if another operator wrote
+    /// meanwhile.
     async fn write(
         &self,
         found: Option<Lease>,
@@ -192,7 +200,8 @@ impl Elector {
         }
     }
 
-    /// Lets another operator of this member act at its next look. To be called when this one acts no more.
+    /// Lets another operator of this member act at its next look. To be called when this one acts
+    /// no more.
     pub async fn give_up(&self) {
         if *self.role.borrow() != Role::Active {
             return;

@@ -1,4 +1,5 @@
-//! A work queue by key: one round at a time per key, several keys at once, and a retry after a failure.
+//! A work queue by key: one round at a time per key, several keys at once, and a retry after a
+//! failure.
 //!
 //! ```text
 //!  mark(key) ──► due ──► at most `limit` running ──► Done
@@ -6,9 +7,10 @@
 //!                 └──────────── later ◄─────────────┘ After(duration)
 //! ```
 //!
-//! An agenda is level-triggered: it stores *that* a key needs a round, not why or how often, so it never holds more
-//! than one entry per key. A mark that arrives during a round of the key causes one more round afterwards. A mark also
-//! ends the wait of a retry, because something has changed; the next wait still grows until a round succeeds.
+//! An agenda is level-triggered: it stores *that* a key needs a round, not why or how often, so it
+//! never holds more than one entry per key. A mark that arrives during a round of the key causes
+//! one more round afterwards. A mark also ends the wait of a retry, because something has changed;
+//! the next wait still grows until a round succeeds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,8 +30,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The first wait after a failure: long enough for a conflicting write to be complete.
 const FIRST_RETRY: Duration = Duration::from_millis(200);
-/// The longest wait. A longer one would delay the recovery of a dependency; a shorter one would send it more requests
-/// while it is down.
+/// The longest wait. A longer one would delay the recovery of a dependency; a shorter one would
+/// send it more requests while it is down.
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
 /// How many urgent keys may run beyond the limit: they are few, and must not wait for slow ones.
 const URGENT_BONUS: usize = 64;
@@ -146,8 +148,8 @@ impl<K: Ord + Clone> Agenda<K> {
         due.urgent.len() + due.usual.len()
     }
 
-    /// Waits until keys are marked, and then for `pace`: many marks within it are one. Takes all of them, for a caller that does the
-    /// rounds itself.
+    /// Waits until keys are marked, and then for `pace`: many marks within it are one. Takes all of
+    /// them, for a caller that does the rounds itself.
     pub async fn gather(&self, pace: Duration) -> BTreeSet<K> {
         while self.waiting() == 0 {
             self.shared.marked.notified().await;
@@ -192,8 +194,8 @@ impl<K: Ord + Clone> Agenda<K> {
                 Some((key, next)) = running.next() => {
                     busy.remove(&key);
                     put_off(&mut later, key, next);
-                    // A round may end without waiting for anything. Hundreds in a row would hold up this task's other jobs, and the
-                    // heartbeats on the same thread.
+                    // A round may end without waiting for anything. Hundreds in a row would hold up
+                    // this task's other jobs, and the heartbeats on the same thread.
                     yield_now().await;
                 }
                 () = wait_until(wake) => {}

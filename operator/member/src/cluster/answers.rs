@@ -40,11 +40,12 @@ pub fn answers() -> (AnswersKept, Answers) {
 }
 
 impl AnswersKept {
-    /// Reads one small object from the API server repeatedly until `stop`. A plain read goes to etcd, so an API server
-    /// that has lost etcd does not count as answering. An HTTP error such as 403 is an answer.
+    /// Reads one small object from the API server repeatedly until `stop`. A plain read goes to
+    /// etcd, so an API server that has lost etcd does not count as answering. An HTTP error such as
+    /// 403 is an answer.
     ///
-    /// No request waits for the previous request, and each has the timeout of every call. So neither a lost answer nor a busy API
-    /// server looks like an outage.
+    /// No request waits for the previous request, and each has the timeout of every call. So
+    /// neither a lost answer nor a busy API server looks like an outage.
     pub async fn keep(&self, client: &Client, stop: &CancellationToken) {
         let api: Api<Federation> = Api::all(client.clone());
         let mut ticks = interval(ASK_EVERY);

@@ -1,19 +1,23 @@
 //! Lets the starts of workloads go before the writes of their statuses.
 //!
-//! When a cluster is lost, the other clusters get hundreds of workloads at once, and as many statuses change several times
-//! meanwhile. An API server that writes both at once starts the last workload twice as late. So statuses and Events of workloads wait while many workloads are queued, and are then written once.
+//! When a cluster is lost, the other clusters get hundreds of workloads at once, and as many
+//! statuses change several times meanwhile. An API server that writes both at once starts the last
+//! workload twice as late. So statuses and Events of workloads wait while many workloads are
+//! queued, and are then written once.
 
 use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::timeout};
 
-/// From so many waiting workloads on, statuses wait for them. Fewer delay one another by milliseconds.
+/// From so many waiting workloads on, statuses wait for them. Fewer delay one another by
+/// milliseconds.
 const MANY: usize = 16;
 
 /// The longest that statuses wait: people look at them, most of all while something happens.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// How many workloads wait for their turn to be applied or stopped in this cluster. Clones share it.
+/// How many workloads wait for their turn to be applied or stopped in this cluster. Clones share
+/// it.
 #[derive(Debug, Clone, Default)]
 pub struct Backlog(Arc<watch::Sender<usize>>);
 

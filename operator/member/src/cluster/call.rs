@@ -1,5 +1,5 @@
-//! One call to the local API server: with a timeout, with the operator as its field manager, and with an error that tells whether a
-//! retry can succeed.
+//! One call to the local API server: with a timeout, with the operator as its field manager, and
+//! with an error that tells whether a retry can succeed.
 
 use std::{future::Future, time::Duration};
 
@@ -8,8 +8,9 @@ use kube::api::{PatchParams, PostParams};
 
 use super::{error::CallError, status::error_of};
 
-/// The longest a call to the local API server may take. The client itself has no timeout; an API server that takes
-/// longer than this for one object is treated as unreachable, and a retry is cheap.
+/// The longest a call to the local API server may take. The client itself has no timeout; an API
+/// server that takes longer than this for one object is treated as unreachable, and a retry is
+/// cheap.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl From<kube::Error> for CallError {

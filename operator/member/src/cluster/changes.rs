@@ -10,8 +10,8 @@ use kube::{
 
 use super::client::watching;
 
-/// An item for every change of an object of this kind, and one when the first list was read. Reads only metadata; a watch
-/// that fails begins again with a backoff.
+/// An item for every change of an object of this kind, and one when the first list was read. Reads
+/// only metadata; a watch that fails begins again with a backoff.
 pub fn changes(client: &Client, kind: &ApiResource) -> impl Stream<Item = ()> + use<> {
     let api: Api<PartialObjectMeta<DynamicObject>> = Api::all_with(client.clone(), kind);
     let events = watcher(api, watching()).default_backoff();

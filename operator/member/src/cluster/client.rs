@@ -15,15 +15,16 @@ use kube::{
 };
 use tower::{Service, layer::layer_fn};
 
-/// A connection that is opened before kube-proxy has written its rules, as after a power cut, never gets an answer. Only a new one
-/// does. Two seconds allow for one lost SYN.
+/// A connection that is opened before kube-proxy has written its rules, as after a power cut, never
+/// gets an answer. Only a new one does. Two seconds allow for one lost SYN.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The API server ends each watch after so many seconds, and the watch resumes without a list. So a healthy connection is never
-/// silent for [`READ_TIMEOUT`].
+/// The API server ends each watch after so many seconds, and the watch resumes without a list. So a
+/// healthy connection is never silent for [`READ_TIMEOUT`].
 const WATCH_SECONDS: u32 = 25;
 
-/// A connection that is silent for so long is closed: an API server that loses power sends no FIN. It bounds lists too.
+/// A connection that is silent for so long is closed: an API server that loses power sends no FIN.
+/// It bounds lists too.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest pause after a 429. It has to end within the timeout of a call.
@@ -36,7 +37,8 @@ pub fn watching() -> watcher::Config {
 
 /// A client of the local API server.
 pub fn connect(mut config: Config) -> Result<Client, kube::Error> {
-    // The callers retry by themselves, with the current state. Retries in the client would send an outdated request.
+    // The callers retry by themselves, with the current state. Retries in the client would send an
+    // outdated request.
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(READ_TIMEOUT);
@@ -46,7 +48,8 @@ pub fn connect(mut config: Config) -> Result<Client, kube::Error> {
         .build())
 }
 
-/// Hands a 429 to its caller only after `Retry-After`, so that no retry comes earlier. The probe gets it at once: it is an answer.
+/// Hands a 429 to its caller only after `Retry-After`, so that no retry comes earlier. The probe
+/// gets it at once: it is an answer.
 struct Pausing<S>(S);
 
 impl<S, B> Service<Request<Body>> for Pausing<S>

@@ -45,7 +45,8 @@ impl CallError {
         }
     }
 
-    /// Whether RBAC refused the call. Admission and quotas answer 403 too, and only the message tells them apart.
+    /// Whether RBAC refused the call. Admission and quotas answer 403 too, and only the message
+    /// tells them apart.
     #[must_use]
     pub fn lacks_rights(&self) -> bool {
         let Self::Refused { code: 403, message } = self else {

@@ -28,7 +28,8 @@ struct RollCall {
 }
 
 impl Fences {
-    /// A fence of a workload that has a row in the slice has asked. It has the extension of `epoch`.
+    /// A fence of a workload that has a row in the slice has asked. It has the extension of
+    /// `epoch`.
     pub fn note(&self, key: &WorkloadKey, fence: &str, epoch: Epoch) {
         self.asked.lock().insert(key.clone(), Instant::now());
         if let Some(call) = self.roll_calls.lock().get_mut(key)
@@ -46,7 +47,8 @@ impl Fences {
             .is_some_and(|at| at.elapsed() < SILENT_AFTER)
     }
 
-    /// Waits for `fences` from now on. Returns the age of the wait for `epoch`, and whether all these fences have its extension.
+    /// Waits for `fences` from now on. Returns the age of the wait for `epoch`, and whether all
+    /// these fences have its extension.
     pub fn call_roll(
         &self,
         key: &WorkloadKey,

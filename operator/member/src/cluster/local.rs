@@ -1,4 +1,5 @@
-//! The objects of Hanse's own kinds in the local API server, each kind kept up to date by one shared watch.
+//! The objects of Hanse's own kinds in the local API server, each kind kept up to date by one
+//! shared watch.
 
 use hanse_crds::{FederatedWorkload, Federation, Member, policy::WholePolicy};
 use kube::{Api, core::DeserializeGuard};

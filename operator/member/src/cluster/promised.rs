@@ -1,7 +1,9 @@
-//! The record of this member's promises not to start ([`hanse_core::failsafe`]), which binds all its operators and their successors.
+//! The record of this member's promises not to start ([`hanse_core::failsafe`]), which binds all
+//! its operators and their successors.
 //!
-//! Before each promise, an operator writes a new token for that host into one `ConfigMap`. A token that has not changed for some time
-//! proves that no promise was made in that time. So no two clocks are compared, and a restarted operator waits anew.
+//! Before each promise, an operator writes a new token for that host into one `ConfigMap`. A token
+//! that has not changed for some time proves that no promise was made in that time. So no two
+//! clocks are compared, and a restarted operator waits anew.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -62,7 +64,8 @@ impl Promised {
         }
     }
 
-    /// For how long before `read_at` no promise was made to `host`, if a [`read`](Self::read) began then.
+    /// For how long before `read_at` no promise was made to `host`, if a [`read`](Self::read) began
+    /// then.
     pub fn silent_for(&self, host: &MemberName, read_at: Instant) -> Duration {
         self.0
             .lock()

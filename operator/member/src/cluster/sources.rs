@@ -1,4 +1,5 @@
-//! The consents that a cluster's administrator gives to the workloads of a namespace, each by a label.
+//! The consents that a cluster's administrator gives to the workloads of a namespace, each by a
+//! label.
 
 use hanse_core::workload::SOURCE_LABEL;
 use k8s_openapi::api::core::v1::Namespace;

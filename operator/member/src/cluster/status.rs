@@ -1,14 +1,17 @@
-//! Interprets an error response of an API server: whether the request or the server is at fault, and the reason in one line. Pure.
+//! Interprets an error response of an API server: whether the request or the server is at fault,
+//! and the reason in one line. Pure.
 //!
-//! An API server reports a field that the schema does not have, or a value of the wrong type, as an internal error if it
-//! finds it in a server-side apply. It puts the reason for an invalid field behind a dump of the whole value. This module corrects both cases, so that no other module has to parse messages.
+//! An API server reports a field that the schema does not have, or a value of the wrong type, as an
+//! internal error if it finds it in a server-side apply. It puts the reason for an invalid field
+//! behind a dump of the whole value. This module corrects both cases, so that no other module has
+//! to parse messages.
 
 use kube::core::Status;
 
 use super::error::CallError;
 
-/// How the message about a manifest that does not fit its schema begins. Source: `CreateTypedPatch` in
-/// `k8s.io/apimachinery/pkg/util/managedfields/internal`.
+/// How the message about a manifest that does not fit its schema begins. Source: `CreateTypedPatch`
+/// in `k8s.io/apimachinery/pkg/util/managedfields/internal`.
 const UNTYPED: &str = "failed to create typed patch object (";
 
 /// The longest value that is worth repeating, in characters. A longer one is a dump.
@@ -97,7 +100,8 @@ fn says_immutable(message: &str) -> bool {
 }
 
 /// The reason why a manifest does not fit its schema, if this is about that:
-/// `failed to create typed patch object (<namespace>/<name>; <version>, Kind=<kind>): <path>: <reason>`.
+/// `failed to create typed patch object (<namespace>/<name>; <version>, Kind=<kind>): <path>:
+/// <reason>`.
 fn untyped(message: &str) -> Option<String> {
     let (_, reasons) = message.strip_prefix(UNTYPED)?.split_once("): ")?;
     let lines = reasons.lines().map(|line| {
@@ -115,7 +119,8 @@ fn untyped(message: &str) -> Option<String> {
 }
 
 /// That a webhook does not answer, if this is about that:
-/// `Internal error occurred: failed calling webhook "<name>": failed to call webhook: Post "<address>": <reason>`.
+/// `Internal error occurred: failed calling webhook "<name>": failed to call webhook: Post
+/// "<address>": <reason>`.
 fn webhook(message: &str) -> Option<String> {
     let (_, rest) = message.split_once("failed calling webhook \"")?;
     let (name, reason) = rest.split_once("\": ")?;

@@ -1,8 +1,9 @@
 //! The objects of one kind in the local API server, kept up to date by one watch.
 //!
-//! Input: a watch. Output: [`Watched::get`] returns an object, and each change marks the object on the agendas that
-//! were registered with [`Watched::tell`]. An object that this version cannot read does not stop the watch: it is kept
-//! as unreadable, with the reason. While the API server cannot be reached the last known objects stay.
+//! Input: a watch. Output: [`Watched::get`] returns an object, and each change marks the object on
+//! the agendas that were registered with [`Watched::tell`]. An object that this version cannot read
+//! does not stop the watch: it is kept as unreadable, with the reason. While the API server cannot
+//! be reached the last known objects stay.
 //!
 //! Absent is not deleted: until [`Watched::completed`], an object that is missing here may exist.
 
@@ -51,7 +52,8 @@ impl<K> Held<K> for Arc<K> {
     }
 }
 
-/// As JSON, which takes a fraction of the memory: for objects of which there are many, and which are looked at one by one.
+/// As JSON, which takes a fraction of the memory: for objects of which there are many, and which
+/// are looked at one by one.
 #[derive(Debug, Clone)]
 pub struct Text(Arc<str>);
 
@@ -81,7 +83,8 @@ type Objects<H> = BTreeMap<ObjectKey, Result<H, String>>;
 #[derive(Debug)]
 struct Inner<H> {
     objects: Mutex<Objects<H>>,
-    /// The revision of the last deletion that the watch delivered. It is read and written under the lock of `objects`.
+    /// The revision of the last deletion that the watch delivered. It is read and written under the
+    /// lock of `objects`.
     last_deletion: AtomicU64,
     listeners: Mutex<Vec<Agenda<ObjectKey>>>,
     complete: watch::Sender<bool>,
@@ -158,7 +161,8 @@ impl<K, H: Held<K>> Watched<K, H> {
     /// Waits until the first list is complete.
     pub async fn completed(&self) {
         let mut complete = self.inner.complete.subscribe();
-        // The sender is in `self`, so the channel does not close: this returns when the value is true.
+        // The sender is in `self`, so the channel does not close: this returns when the value is
+        // true.
         let _ = complete.wait_for(|complete| *complete).await;
     }
 
@@ -190,8 +194,9 @@ impl<K, H: Held<K>> Watched<K, H> {
 }
 
 impl<K: Resource, H: Held<K>> Watched<K, H> {
-    /// Stores the API server's answer to a write before the watch delivers it, so that no reader acts on the older
-    /// object. An answer that is older than a delivered deletion is dropped: the watch has passed it, and its object may be gone.
+    /// Stores the API server's answer to a write before the watch delivers it, so that no reader
+    /// acts on the older object. An answer that is older than a delivered deletion is dropped: the
+    /// watch has passed it, and its object may be gone.
     pub fn put(&self, object: K) {
         let key = key_of(&object);
         let mut objects = self.objects();
@@ -205,7 +210,8 @@ impl<K: Resource, H: Held<K>> Watched<K, H> {
         }
     }
 
-    /// [`put`](Self::put) for a write that takes the object out of the watch's selector: the watch may have dropped it already.
+    /// [`put`](Self::put) for a write that takes the object out of the watch's selector: the watch
+    /// may have dropped it already.
     pub fn replace(&self, object: K) {
         if let Some(known) = self.objects().get_mut(&key_of(&object))
             && known
@@ -218,8 +224,8 @@ impl<K: Resource, H: Held<K>> Watched<K, H> {
     }
 }
 
-/// The order in which the API server wrote objects. Since 1.35 Kubernetes guarantees that resource versions of one kind
-/// can be compared as numbers; with etcd that has always been so.
+/// The order in which the API server wrote objects. Since 1.35 Kubernetes guarantees that resource
+/// versions of one kind can be compared as numbers; with etcd that has always been so.
 pub(crate) fn revision(object: &impl Resource) -> u64 {
     let revision = object.meta().resource_version.as_deref();
     revision
@@ -236,7 +242,8 @@ where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
     H: Held<K>,
 {
-    /// Watches until `stop`. `api` also returns objects that cannot be read, see [`DeserializeGuard`].
+    /// Watches until `stop`. `api` also returns objects that cannot be read, see
+    /// [`DeserializeGuard`].
     pub async fn keep(
         &self,
         api: Api<DeserializeGuard<K>>,
@@ -264,7 +271,8 @@ where
     K: Resource + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
     H: Held<K>,
 {
-    /// Watches until the first failure, and returns it without logging: for a kind that may be absent or forbidden.
+    /// Watches until the first failure, and returns it without logging: for a kind that may be
+    /// absent or forbidden.
     pub async fn keep_until_failure(
         &self,
         api: Api<DeserializeGuard<K>>,

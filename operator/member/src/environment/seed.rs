@@ -9,9 +9,10 @@ thread_local! {
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// From now on the engines of this thread choose their election timeouts from `seed`, so that a simulation in one thread
-/// repeats itself. The engine asks its runtime's type for randomness and has no value to carry a generator in, which is
-/// why this is the thread's and not the [`Environment`](crate::environment::Environment)'s.
+/// From now on the engines of this thread choose their election timeouts from `seed`, so that a
+/// simulation in one thread repeats itself. The engine asks its runtime's type for randomness and
+/// has no value to carry a generator in, which is why this is the thread's and not the
+/// [`Environment`](crate::environment::Environment)'s.
 pub fn seed_engines_of_this_thread(seed: u64) {
     SEED.set(Some(seed));
 }

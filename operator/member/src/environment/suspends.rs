@@ -1,4 +1,5 @@
-//! Notices that the machine was suspended: the boot clock went on while the monotonic clock stood still.
+//! Notices that the machine was suspended: the boot clock went on while the monotonic clock stood
+//! still.
 
 use std::{sync::Arc, time::Duration};
 

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use super::{KEY_FILE, Membership, error::IdentityError, file, membership, parse_key};
 
-/// The texts of the files that hold a member's identity, apart from its lease: that belongs to one machine.
+/// The texts of the files that hold a member's identity, apart from its lease: that belongs to one
+/// machine.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IdentityCopy {
     /// The private key, as in its file.
@@ -27,7 +28,8 @@ impl IdentityCopy {
         Ok(Self { membership, ..self })
     }
 
-    /// Takes it over into `directory`. An error if that holds another key: it belongs to another member.
+    /// Takes it over into `directory`. An error if that holds another key: it belongs to another
+    /// member.
     pub fn write(&self, directory: &Path) -> Result<(), IdentityError> {
         let path = directory.join(KEY_FILE);
         let same = |own: &String| own.trim_end() == self.key.trim_end();

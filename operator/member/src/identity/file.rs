@@ -13,8 +13,8 @@ use crate::environment::replace_file;
 /// Readable and writable by the user who owns the file only.
 const PRIVATE: u32 = 0o600;
 
-/// Replaces `path` by `content` in one step that survives a crash: a second file is written, synced and renamed, then
-/// the directory is synced.
+/// Replaces `path` by `content` in one step that survives a crash: a second file is written, synced
+/// and renamed, then the directory is synced.
 pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), IdentityError> {
     replace_file(path, content).map_err(|source| IdentityError::Write {
         path: path.to_owned(),
@@ -36,9 +36,9 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, IdentityError> {
 
 /// Like [`read`], for a file that holds a secret: refuses one that others can read.
 ///
-/// Permissions of the group are removed, and are no error: a kubelet that mounts a volume with an `fsGroup` adds them
-/// to every file at every start, and that group is the pod's own. Permissions of others come from a person or a bad
-/// copy.
+/// Permissions of the group are removed, and are no error: a kubelet that mounts a volume with an
+/// `fsGroup` adds them to every file at every start, and that group is the pod's own. Permissions
+/// of others come from a person or a bad copy.
 pub(super) fn read_private(path: &Path) -> Result<Option<String>, IdentityError> {
     let mode = match fs::metadata(path) {
         Ok(metadata) => metadata.permissions().mode() & 0o777,

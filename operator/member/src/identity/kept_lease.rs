@@ -1,7 +1,8 @@
 //! The end of this member's lease, for the next process on the same machine.
 //!
-//! It is stored on the clock of the machine, which no process restart and no setting of the wall clock changes. A machine
-//! that was restarted has another boot id, and then the lease is over: no process of an earlier boot runs any more.
+//! It is stored on the clock of the machine, which no process restart and no setting of the wall
+//! clock changes. A machine that was restarted has another boot id, and then the lease is over: no
+//! process of an earlier boot runs any more.
 
 use std::{io, path::Path, time::Duration};
 
@@ -23,9 +24,11 @@ pub struct KeptLease {
 }
 
 impl KeptLease {
-    /// A lease that ends at `ends`, on this machine. An error if the machine does not tell its boot.
+    /// A lease that ends at `ends`, on this machine. An error if the machine does not tell its
+    /// boot.
     pub fn ending_at(ends: Instant, machine: &Environment) -> io::Result<Self> {
-        // In this order the stored end is early, not late, if this process stands still between the two clocks.
+        // In this order the stored end is early, not late, if this process stands still between the
+        // two clocks.
         let (booted, now) = ((machine.boot.since)(), Instant::now());
         let ends = (booted + ends.saturating_duration_since(now))
             .saturating_sub(now.saturating_duration_since(ends));
@@ -35,13 +38,15 @@ impl KeptLease {
         })
     }
 
-    /// When the lease stored in `directory` ends; `None` if it is over, or if none of this boot can be read.
+    /// When the lease stored in `directory` ends; `None` if it is over, or if none of this boot can
+    /// be read.
     #[must_use]
     pub fn end(directory: &Path, machine: &Environment) -> Option<Instant> {
         Self::last_end(directory, machine).filter(|ends| *ends > Instant::now())
     }
 
-    /// The same also for a lease that is over, because the patience of a workload counts from its end.
+    /// The same also for a lease that is over, because the patience of a workload counts from its
+    /// end.
     #[doc(hidden)]
     pub fn last_end(directory: &Path, machine: &Environment) -> Option<Instant> {
         // Before the other clock is read, for the same reason.
@@ -64,7 +69,8 @@ impl KeptLease {
         serde_json::from_slice(&machine.disk.read(&directory.join(FILE)).ok()?).ok()
     }
 
-    /// Stores it in `directory`, in place of the previous one. It need not survive the machine, so nothing is synced.
+    /// Stores it in `directory`, in place of the previous one. It need not survive the machine, so
+    /// nothing is synced.
     pub async fn write(&self, directory: &Path, machine: &Environment) -> io::Result<()> {
         let content = serde_json::to_vec(self)?;
         machine.disk.replace(directory.join(FILE), content).await

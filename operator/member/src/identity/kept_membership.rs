@@ -1,4 +1,5 @@
-//! The membership of a running operator, stored in its file and published to the tasks that watch it.
+//! The membership of a running operator, stored in its file and published to the tasks that watch
+//! it.
 
 use std::{
     path::{Path, PathBuf},

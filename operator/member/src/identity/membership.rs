@@ -20,10 +20,11 @@ pub(super) const FILE: &str = "membership.json";
 /// The version of the file format that this operator writes and reads.
 const VERSION: u64 = 1;
 
-/// The federation of this member, its name and owner in it, and the voters it may dial after a restart.
+/// The federation of this member, its name and owner in it, and the voters it may dial after a
+/// restart.
 ///
-/// Written when the member enters and whenever the voters change. So a member fails to reconnect only if every voter in
-/// the file was replaced while it was away.
+/// Written when the member enters and whenever the voters change. So a member fails to reconnect
+/// only if every voter in the file was replaced while it was away.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Membership {
@@ -33,14 +34,16 @@ pub struct Membership {
     pub name: MemberName,
     /// This member's owner.
     pub owner: OwnerName,
-    /// The cluster it belongs to, by the uid of its namespace `kube-system`; `None` until that was read.
+    /// The cluster it belongs to, by the uid of its namespace `kube-system`; `None` until that was
+    /// read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// True until the first entry of a federation founded here is committed. A member that loses its ledger afterwards
-    /// must never found the same federation a second time.
+    /// True until the first entry of a federation founded here is committed. A member that loses
+    /// its ledger afterwards must never found the same federation a second time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
-    /// The federation's timings as last seen, so that the first dial after a restart uses the federation's timeouts.
+    /// The federation's timings as last seen, so that the first dial after a restart uses the
+    /// federation's timeouts.
     #[serde(default)]
     pub timings: Timings,
     /// The voters as last seen.
@@ -51,11 +54,13 @@ pub struct Membership {
     /// The ledger that this member follows, if one went on without a majority of its voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
-    /// The seat on this volume whose replica is to go on as the whole ledger. Set until it does. Not in the file: a quorum may have returned
-    /// before this process starts again, and the request of this cluster's owner is still there if none has.
+    /// The seat on this volume whose replica is to go on as the whole ledger. Set until it does.
+    /// Not in the file: a quorum may have returned before this process starts again, and the
+    /// request of this cluster's owner is still there if none has.
     #[serde(skip)]
     pub heir: Option<NodeId>,
-    /// The seat of a replica that was begun as the whole ledger, and is not it: that is so once [`follow`](Self::follow) says so.
+    /// The seat of a replica that was begun as the whole ledger, and is not it: that is so once
+    /// [`follow`](Self::follow) says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub begun: Option<NodeId>,
 }
@@ -73,7 +78,8 @@ struct Versioned<'a> {
 }
 
 impl Membership {
-    /// The membership stored in `directory`, or `None` if the member has not entered a federation yet.
+    /// The membership stored in `directory`, or `None` if the member has not entered a federation
+    /// yet.
     pub fn read(directory: &Path) -> Result<Option<Self>, IdentityError> {
         let path = directory.join(FILE);
         let Some(text) = file::read(&path)? else {
@@ -87,15 +93,16 @@ impl Membership {
         file::write(&directory.join(FILE), self.to_text()?.as_bytes())
     }
 
-    /// From now on this member follows the ledger that began with `succession`. That may lack the owners that entered last, and whom it lets
-    /// in again comes with new vouchers: this member meets all of them anew.
+    /// From now on this member follows the ledger that began with `succession`. That may lack the
+    /// owners that entered last, and whom it lets in again comes with new vouchers: this member
+    /// meets all of them anew.
     pub fn follow(&mut self, succession: Succession) {
         self.succession = Some(succession);
         self.owners = KnownOwners::default();
     }
 
-    /// Takes over who the owners in `slice` are that this member has not met, if that is of the ledger it follows: the last slice of the one
-    /// before is known until there is a new one.
+    /// Takes over who the owners in `slice` are that this member has not met, if that is of the
+    /// ledger it follows: the last slice of the one before is known until there is a new one.
     pub fn meet(&mut self, slice: &Slice) {
         let first = |of: Option<Succession>| of.map(|it| it.index);
         if first(slice.federation.succession) == first(self.succession) {

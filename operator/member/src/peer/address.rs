@@ -8,19 +8,22 @@ use tonic::Status;
 
 use super::proto::federation as proto;
 
-/// How much a member or a voter may have sent over one connection that is not read yet. The HTTP library closes a connection on which so many
-/// small messages wait that they would take half of this at 256 bytes each: here, four on each of 8,192 streams.
+/// How much a member or a voter may have sent over one connection that is not read yet. The HTTP
+/// library closes a connection on which so many small messages wait that they would take half of
+/// this at 256 bytes each: here, four on each of 8,192 streams.
 pub(super) const CONNECTION_WINDOW: u32 = 16 * 1024 * 1024;
 
 /// The largest message either side accepts. A larger one ends its stream.
 pub const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
-/// A slice that is larger travels in parts of this size, with other messages between them: an acknowledgement waits behind no more
-/// than what the stream's buffer holds, which is 64 of them. Each connection keeps a buffer as large as the largest message it has seen, so
-/// larger parts would cost a leader of many members their size for each.
+/// A slice that is larger travels in parts of this size, with other messages between them: an
+/// acknowledgement waits behind no more than what the stream's buffer holds, which is 64 of them.
+/// Each connection keeps a buffer as large as the largest message it has seen, so larger parts
+/// would cost a leader of many members their size for each.
 pub const SLICE_PART_BYTES: usize = 4 * 1024;
 
-/// The largest slice that a member accepts. A larger one ends its stream, and the member says so in its log.
+/// The largest slice that a member accepts. A larger one ends its stream, and the member says so in
+/// its log.
 pub const MAX_SLICE_BYTES: usize = 1024 * 1024 * 1024;
 
 /// The address of a peer, and the key it must prove.
@@ -73,7 +76,8 @@ impl TryFrom<proto::Peer> for Peer {
     }
 }
 
-/// The extension every served request carries: the key its caller proved. It identifies the caller; it grants nothing.
+/// The extension every served request carries: the key its caller proved. It identifies the caller;
+/// it grants nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerKey(pub PublicKey);
 

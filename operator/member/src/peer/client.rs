@@ -1,11 +1,12 @@
-//! Dialling peers: one connection per peer, pinned to its key, opened when first used and again whenever it is lost.
+//! Dialling peers: one connection per peer, pinned to its key, opened when first used and again
+//! whenever it is lost.
 //!
-//! When a peer stops answering without closing its connection, keepalive detects it within three fifths of a lease: the
-//! calls under way fail. The next call dials again, and fails within the same time ([`Timings`]). So a member whose
-//! voter is gone has time to attach to another voter.
+//! When a peer stops answering without closing its connection, keepalive detects it within three
+//! fifths of a lease: the calls under way fail. The next call dials again, and fails within the
+//! same time ([`Timings`]). So a member whose voter is gone has time to attach to another voter.
 //!
-//! Nothing is retried here. A call on a channel that cannot connect fails with `Unavailable` and the reason. A caller
-//! that retries in a loop must pause between attempts.
+//! Nothing is retried here. A call on a channel that cannot connect fails with `Unavailable` and
+//! the reason. A caller that retries in a loop must pause between attempts.
 
 use std::{
     collections::BTreeMap,
@@ -37,13 +38,15 @@ use super::{
     tls::{self, WrongKey},
 };
 
-/// Channels kept. There are at most seven voters; the rest is for former voters and for the voters in invitations.
+/// Channels kept. There are at most seven voters; the rest is for former voters and for the voters
+/// in invitations.
 const MAX_CHANNELS: usize = 64;
 
 /// The interval and the timeout of the pings on the connection for shells and tunnels.
 const BULK_PINGS: Duration = Duration::from_secs(20);
 
-/// The host that HTTP requires in a request. The connector dials the peer's address instead; nothing reads this.
+/// The host that HTTP requires in a request. The connector dials the peer's address instead;
+/// nothing reads this.
 const ORIGIN: &str = "https://hanse.peer";
 
 /// Why a peer could not be dialled.
@@ -110,19 +113,19 @@ impl Peers {
         &self.credentials
     }
 
-    /// Channels returned from now on use the keepalive and dial timeouts of `timings`; those returned before keep
-    /// theirs.
+    /// Channels returned from now on use the keepalive and dial timeouts of `timings`; those
+    /// returned before keep theirs.
     pub fn follow(&self, timings: Timings) {
         if std::mem::replace(&mut *self.timings.lock(), timings) != timings {
             self.lock().open.clear();
         }
     }
 
-    /// The channel to `peer`, connected when first used. Cheap: the same peer gets the same connection. Has to be called
-    /// within a tokio runtime.
+    /// The channel to `peer`, connected when first used. Cheap: the same peer gets the same
+    /// connection. Has to be called within a tokio runtime.
     ///
-    /// When 64 channels are kept, the least recently used is dropped: it stays open for callers that still hold it, and
-    /// [`forget`](Self::forget) no longer closes it.
+    /// When 64 channels are kept, the least recently used is dropped: it stays open for callers
+    /// that still hold it, and [`forget`](Self::forget) no longer closes it.
     pub fn channel(&self, peer: &Peer) -> Channel {
         let mut channels = self.lock();
         channels.uses += 1;
@@ -150,8 +153,8 @@ impl Peers {
         channel
     }
 
-    /// A second connection to `peer`, for the streams of other members. Slow readers can fill its window, which must not hold up
-    /// heartbeats and votes.
+    /// A second connection to `peer`, for the streams of other members. Slow readers can fill its
+    /// window, which must not hold up heartbeats and votes.
     #[doc(hidden)]
     pub fn relay_channel(&self, peer: &Peer) -> Channel {
         let shared = self.channel(peer);
@@ -167,7 +170,8 @@ impl Peers {
             .clone()
     }
 
-    /// A third connection to `peer`, for shells and tunnels. Its pings may wait behind megabytes, so they get more time.
+    /// A third connection to `peer`, for shells and tunnels. Its pings may wait behind megabytes,
+    /// so they get more time.
     pub(crate) fn bulk_channel(&self, peer: &Peer) -> Channel {
         let shared = self.channel(peer);
         let mut channels = self.lock();
@@ -181,7 +185,8 @@ impl Peers {
             .clone()
     }
 
-    /// Closes the connection to `peer`. Calls on channels returned before fail from now on; a new channel dials again.
+    /// Closes the connection to `peer`. Calls on channels returned before fail from now on; a new
+    /// channel dials again.
     pub fn forget(&self, peer: &Peer) {
         if let Some(entry) = self.lock().open.remove(peer) {
             entry.forgotten.cancel();
@@ -230,7 +235,8 @@ impl Peers {
     }
 }
 
-/// Opens the connections of one channel, one after the other, and logs when the result of a dial changes.
+/// Opens the connections of one channel, one after the other, and logs when the result of a dial
+/// changes.
 struct Dialler {
     peer: Peer,
     /// How long opening a connection may take, handshake included.
@@ -293,7 +299,8 @@ impl Dialler {
             })
     }
 
-    /// Logs when the result changes, not on every attempt: a voter dials a dead voter several times a second.
+    /// Logs when the result changes, not on every attempt: a voter dials a dead voter several times
+    /// a second.
     fn log(&self, error: Option<&DialError>) {
         let mut last = self.last_dial.lock();
         let now = error.map_or(LastDial::Connected, |error| LastDial::Failed {

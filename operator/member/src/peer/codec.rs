@@ -6,7 +6,9 @@ use prost::Message;
 use tonic::codec::{BufferSettings, Codec};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
-/// The buffer size of an idle stream, in each direction. The library's defaults take 16 KiB, and let the send buffer grow to 48 KiB for good. That adds up, because a leader has a stream for each member.
+/// The buffer size of an idle stream, in each direction. The library's defaults take 16 KiB, and
+/// let the send buffer grow to 48 KiB for good. That adds up, because a leader has a stream for
+/// each member.
 const BUFFER_BYTES: usize = 1024;
 
 /// So much is encoded before it is sent; see [`SLICE_PART_BYTES`](super::SLICE_PART_BYTES).

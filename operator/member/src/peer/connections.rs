@@ -1,8 +1,9 @@
 //! Limits the number and the lifetime of each key's connections.
 //!
-//! TLS accepts every key, because a newcomer must be able to send its join request. So that strangers cannot use up the
-//! sockets that members need, members and strangers have separate limits, a stranger's connection is closed after
-//! [`STRANGER_LIMIT`], and the connections of a key are closed when it is no longer a member's.
+//! TLS accepts every key, because a newcomer must be able to send its join request. So that
+//! strangers cannot use up the sockets that members need, members and strangers have separate
+//! limits, a stranger's connection is closed after [`STRANGER_LIMIT`], and the connections of a key
+//! are closed when it is no longer a member's.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,35 +15,38 @@ use hanse_core::id::PublicKey;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-/// Connections of members at once: each of some thousands of members attaches to one voter with one connection.
+/// Connections of members at once: each of some thousands of members attaches to one voter with one
+/// connection.
 pub const MAX_MEMBERS: usize = 8192;
 
-/// Connections of keys that belong to no member. Only newcomers need them, for one call each. Each may have 1 MiB in memory that no call
-/// has read.
+/// Connections of keys that belong to no member. Only newcomers need them, for one call each. Each
+/// may have 1 MiB in memory that no call has read.
 pub const MAX_STRANGERS: usize = 64;
 
-/// Connections of one key. Normally there is one; an operator that changes its address leaves others open until
-/// keepalive closes them, and two replicas may overlap.
+/// Connections of one key. Normally there is one; an operator that changes its address leaves
+/// others open until keepalive closes them, and two replicas may overlap.
 pub const MAX_PER_KEY: usize = 16;
 
-/// How long a stranger may stay connected. Joining is one committed entry, a second at most; the rest is for a slow
-/// election.
+/// How long a stranger may stay connected. Joining is one committed entry, a second at most; the
+/// rest is for a slow election.
 pub const STRANGER_LIMIT: Duration = Duration::from_mins(1);
 
-/// The keys of the federation's members, as of the entries applied to this operator's ledger. The code that applies the
-/// ledger keeps it up to date; clones share one set.
+/// The keys of the federation's members, as of the entries applied to this operator's ledger. The
+/// code that applies the ledger keeps it up to date; clones share one set.
 #[derive(Debug, Clone)]
 pub struct MemberKeys(Arc<Mutex<Keys>>);
 
 #[derive(Debug)]
 struct Keys {
     members: BTreeSet<PublicKey>,
-    /// The connected keys. Each key has its own channel, which says whether the key is a member's. So a change wakes only the connections of that key.
+    /// The connected keys. Each key has its own channel, which says whether the key is a member's.
+    /// So a change wakes only the connections of that key.
     connected: BTreeMap<PublicKey, watch::Sender<Standing>>,
 }
 
 impl MemberKeys {
-    /// Starts with `keys`: those of the ledger on disk, or, for a newcomer, of the voters in its invitation.
+    /// Starts with `keys`: those of the ledger on disk, or, for a newcomer, of the voters in its
+    /// invitation.
     #[must_use]
     pub fn new(keys: BTreeSet<PublicKey>) -> Self {
         Self(Arc::new(Mutex::new(Keys {
@@ -51,7 +55,8 @@ impl MemberKeys {
         })))
     }
 
-    /// Replaces the set by `keys`. Open connections of a key that is no longer in the set are closed.
+    /// Replaces the set by `keys`. Open connections of a key that is no longer in the set are
+    /// closed.
     pub fn replace(&self, keys: &BTreeSet<PublicKey>) {
         let known = self.0.lock().members.clone();
         for key in known.symmetric_difference(keys) {

@@ -22,8 +22,8 @@ pub enum CredentialsError {
 
 /// The member's private key and the self-signed certificate made of it.
 ///
-/// TLS requires the certificate as a container for the key. Its names and dates have no effect, and it is generated
-/// anew at every start. Peers check only the key.
+/// TLS requires the certificate as a container for the key. Its names and dates have no effect, and
+/// it is generated anew at every start. Peers check only the key.
 pub struct Credentials {
     /// The member's first key. After a rotation it only answers the fences in its own cluster.
     pub key: PrivateKey,
@@ -70,7 +70,8 @@ impl Credentials {
         Ok(Self { key, newest })
     }
 
-    /// Adds the member's next key, unless it has it. Connections that are opened from now on prove it.
+    /// Adds the member's next key, unless it has it. Connections that are opened from now on prove
+    /// it.
     pub fn rotate_to(&self, key: PrivateKey) -> Result<(), CredentialsError> {
         let mut newest = self.newest.write();
         if !newest.ring.has(&key.public()) {
@@ -103,7 +104,8 @@ impl Credentials {
         self.chain().1
     }
 
-    /// The certificate chain and its key. The proofs of rotations stand in the place of intermediate certificates.
+    /// The certificate chain and its key. The proofs of rotations stand in the place of
+    /// intermediate certificates.
     pub(super) fn chain(&self) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
         let newest = self.newest.read().clone();
         let links = newest
@@ -121,7 +123,8 @@ impl Credentials {
     }
 }
 
-/// `presented` and the former keys that the rest of a peer's [chain](Credentials::chain) proves, the newest first.
+/// `presented` and the former keys that the rest of a peer's [chain](Credentials::chain) proves,
+/// the newest first.
 pub(super) fn keys_of(presented: PublicKey, rest: &[CertificateDer<'_>]) -> Vec<PublicKey> {
     let links = rest.iter().map_while(|bytes| {
         let (key, signature) = bytes.split_first_chunk()?;

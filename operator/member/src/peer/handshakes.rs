@@ -1,4 +1,7 @@
-//! The TLS handshakes that are under way. When there are too many, the oldest handshake is dropped, so silent callers cannot lock other callers out. A handshake is dropped only after the time that an honest caller needs, so of thousands of simultaneous callers, the first callers are served first.
+//! The TLS handshakes that are under way. When there are too many, the oldest handshake is dropped,
+//! so silent callers cannot lock other callers out. A handshake is dropped only after the time that
+//! an honest caller needs, so of thousands of simultaneous callers, the first callers are served
+//! first.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Handshakes at once. Each costs one signature and one verification, well under a millisecond, so this many are
-/// reached only when callers connect and send nothing.
+/// Handshakes at once. Each costs one signature and one verification, well under a millisecond, so
+/// this many are reached only when callers connect and send nothing.
 pub(super) const MAX_HANDSHAKES: usize = 512;
 
 /// The time that each handshake may take at least: a few round trips over a long distance.

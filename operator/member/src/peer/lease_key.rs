@@ -1,4 +1,5 @@
-//! The MAC by which a member knows that its leader extended its lease, and not the voter that relays its stream.
+//! The MAC by which a member knows that its leader extended its lease, and not the voter that
+//! relays its stream.
 
 use hanse_core::id::{PrivateKey, PublicKey};
 use ring::{hkdf, hmac};
@@ -22,7 +23,8 @@ impl LeaseKey {
         ))
     }
 
-    /// The tag of `answer` to a heartbeat with `challenge`. 64 bits suffice: a wrong guess ends the stream.
+    /// The tag of `answer` to a heartbeat with `challenge`. 64 bits suffice: a wrong guess ends the
+    /// stream.
     pub fn tag(&self, challenge: u64, answer: &Acknowledgement) -> u64 {
         self.mac(&[
             challenge,

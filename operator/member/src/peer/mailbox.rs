@@ -1,5 +1,5 @@
-//! Holds the letters of [`hanse_core::failsafe`] for a moment: both sides of the service `Failsafe`. A mailbox need not be trusted, because
-//! each promise is signed.
+//! Holds the letters of [`hanse_core::failsafe`] for a moment: both sides of the service
+//! `Failsafe`. A mailbox need not be trusted, because each promise is signed.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -26,7 +26,8 @@ use super::{
 /// How long a letter is of use.
 pub(crate) const KEPT_FOR: Duration = Duration::from_secs(2);
 
-/// The letters from one member to another: two operators each ask once a second, and answer both operators of the other member.
+/// The letters from one member to another: two operators each ask once a second, and answer both
+/// operators of the other member.
 const MAX_PER_PAIR: usize = 16;
 
 /// Room for 3,000 letters.
@@ -42,7 +43,8 @@ type Inbox = BTreeMap<PublicKey, VecDeque<(Instant, Letter)>>;
 pub struct Mailbox(Mutex<BTreeMap<PublicKey, Inbox>>);
 
 impl Mailbox {
-    /// Stores the letters of `caller`, and returns the letters to it. These stay, for the caller's other operator.
+    /// Stores the letters of `caller`, and returns the letters to it. These stay, for the caller's
+    /// other operator.
     pub(crate) fn exchange(&self, caller: PublicKey, letters: Vec<Letter>) -> Vec<Letter> {
         let mut inboxes = self.0.lock();
         for mut letter in letters {
@@ -96,7 +98,8 @@ impl Failsafe for MailboxService {
     }
 }
 
-/// Exchanges letters with the mailbox of `peer`. A failure returns no letter: the caller uses several mailboxes, and repeats its letters.
+/// Exchanges letters with the mailbox of `peer`. A failure returns no letter: the caller uses
+/// several mailboxes, and repeats its letters.
 pub(crate) async fn exchange_at(peers: &Peers, peer: &Peer, letters: &[Letter]) -> Vec<Letter> {
     let mut client = FailsafeClient::new(peers.channel(peer)).max_decoding_message_size(MAX_BYTES);
     match timeout(EXCHANGE_WITHIN, client.exchange(serialize(letters))).await {

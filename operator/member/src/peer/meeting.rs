@@ -1,6 +1,8 @@
-//! The streams of shells and tunnels. Both sides dial a voter, which joins their streams, so a host that only dials out can be reached.
+//! The streams of shells and tunnels. Both sides dial a voter, which joins their streams, so a host
+//! that only dials out can be reached.
 //!
-//! The streams have a connection of their own, and so delay no heartbeat. Their bytes are TLS between the user's `kubectl` and the host.
+//! The streams have a connection of their own, and so delay no heartbeat. Their bytes are TLS
+//! between the user's `kubectl` and the host.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -29,7 +31,8 @@ const MET_WITHIN: Duration = Duration::from_secs(20);
 /// The largest message, and the buffer of each direction.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// The streams that a voter takes at once, of one member and of all members. Each stream buffers up to 1 MiB.
+/// The streams that a voter takes at once, of one member and of all members. Each stream buffers up
+/// to 1 MiB.
 const OF_ONE_MEMBER: usize = 32;
 const OF_ALL_MEMBERS: usize = 128;
 

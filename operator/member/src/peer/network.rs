@@ -1,4 +1,5 @@
-//! Opens every socket. Everything else takes a [`Network`], so that a simulator or a test can replace the network.
+//! Opens every socket. Everything else takes a [`Network`], so that a simulator or a test can
+//! replace the network.
 
 use std::{collections::BTreeMap, io, time::Duration};
 
@@ -9,8 +10,8 @@ use tokio::{
     time,
 };
 
-/// How long [`TcpNetwork`] waits for a name to resolve and a connection to open. An upper bound: a client that must
-/// renew a lease sets a shorter one (see [`super::client`]).
+/// How long [`TcpNetwork`] waits for a name to resolve and a connection to open. An upper bound: a
+/// client that must renew a lease sets a shorter one (see [`super::client`]).
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An ordered stream of bytes in both directions.
@@ -26,15 +27,15 @@ pub trait Network: Send + Sync + 'static {
     /// Accepts connections at `address` (`host:port`; port 0 lets the network choose).
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 
-    /// Opens a connection to `address` (`host:port`). May never return on a network that drops everything: the caller
-    /// sets a timeout.
+    /// Opens a connection to `address` (`host:port`). May never return on a network that drops
+    /// everything: the caller sets a timeout.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
 }
 
 /// Accepts the connections that others open.
 pub trait Listener: Send + 'static {
-    /// The next connection and the address it comes from, for logs. Cancel-safe: no connection is lost when the future
-    /// is dropped.
+    /// The next connection and the address it comes from, for logs. Cancel-safe: no connection is
+    /// lost when the future is dropped.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxedStream, String)>>;
 
     /// The address of the listener, with the port the network chose.
@@ -44,8 +45,8 @@ pub trait Listener: Send + 'static {
 /// The real network.
 #[derive(Debug, Clone, Default)]
 pub struct TcpNetwork {
-    /// Maps an advertised address to the address to dial instead: for links through something that the advertised
-    /// address does not include, such as a manually forwarded port.
+    /// Maps an advertised address to the address to dial instead: for links through something that
+    /// the advertised address does not include, such as a manually forwarded port.
     pub via: BTreeMap<String, String>,
 }
 

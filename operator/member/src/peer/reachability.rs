@@ -1,4 +1,5 @@
-//! Which voters reach one another at their peer addresses: both sides of the service `Reachability`.
+//! Which voters reach one another at their peer addresses: both sides of the service
+//! `Reachability`.
 
 use std::{collections::BTreeMap, error::Error, sync::Arc, time::Duration};
 
@@ -66,7 +67,8 @@ async fn ask(peers: &Peers, peer: &Peer) -> Probe {
     }
 }
 
-/// Whether the peer's address leads to the holder of its key. An older operator proves that by refusing the call.
+/// Whether the peer's address leads to the holder of its key. An older operator proves that by
+/// refusing the call.
 async fn ping(peers: &Peers, peer: &Peer) -> bool {
     let mut client = ReachabilityClient::new(peers.channel(peer));
     let answer = timeout(PING_WITHIN, client.ping(PingRequest {})).await;

@@ -1,4 +1,5 @@
-//! A read buffer that exists only while data flows, so that an idle connection costs no memory. rustls alone reads 4 KiB for each system call.
+//! A read buffer that exists only while data flows, so that an idle connection costs no memory.
+//! rustls alone reads 4 KiB for each system call.
 
 use std::{
     io,
@@ -12,7 +13,8 @@ use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf}
 const LARGE: usize = 64 * 1024;
 const SMALL: usize = 4 * 1024;
 
-/// The most large buffers in the process: 16 MiB. Stalled connections keep their buffers, and further connections get small buffers.
+/// The most large buffers in the process: 16 MiB. Stalled connections keep their buffers, and
+/// further connections get small buffers.
 const MAX_LARGE: usize = 256;
 
 static LARGE_IN_USE: AtomicUsize = AtomicUsize::new(0);

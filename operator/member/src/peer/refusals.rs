@@ -13,7 +13,8 @@ use tracing::warn;
 /// A caller is logged again after this time.
 const LOGGED_EVERY: Duration = Duration::from_mins(1);
 
-/// The callers that are remembered for it. If more are refused in that time, the others are only counted.
+/// The callers that are remembered for it. If more are refused in that time, the others are only
+/// counted.
 const MAX_CALLERS: usize = 1_000;
 
 /// The codes that say that a call was wrong, and how the metric names them.
@@ -49,7 +50,8 @@ impl Refusals {
         })
     }
 
-    /// Looks at what `caller` was answered to a call of `method`: at the head, which has the status of a call that was refused.
+    /// Looks at what `caller` was answered to a call of `method`: at the head, which has the status
+    /// of a call that was refused.
     pub(super) fn note(&self, caller: PublicKey, method: &str, answer: &HeaderMap) {
         let Some(status) = Status::from_header_map(answer) else {
             return;
@@ -80,7 +82,8 @@ impl Refusals {
     }
 }
 
-/// The name of a code that says that the call was wrong; `None` for those that say that it may be repeated.
+/// The name of a code that says that the call was wrong; `None` for those that say that it may be
+/// repeated.
 fn fault_of_the_caller(code: Code) -> Option<&'static str> {
     let found = FAULTS.iter().find(|(fault, _)| *fault == code);
     found.map(|(_, name)| *name)

@@ -1,4 +1,5 @@
-//! Accepts connections of peers. TLS proves the caller's key, which is passed to every call over the connection.
+//! Accepts connections of peers. TLS proves the caller's key, which is passed to every call over
+//! the connection.
 //!
 //! ```text
 //!   accept ─▶ handshake (own task, at most 10 s, at most 512 at once) ─▶ a place (`connections`) ─▶ HTTP/2
@@ -6,10 +7,10 @@
 //!                   ▼                                                       ▼                          ▼ key is removed
 //! ```
 //!
-//! When a limit is reached, the newest connection is closed at once: the client retries, and accepting never blocks.
-//! Every task belongs to the future that [`serve`] returns: dropping it closes every connection. Calls end with their
-//! connection. The caller sets the deadline of a call: when it gives up, it resets its stream, and the call is dropped
-//! here.
+//! When a limit is reached, the newest connection is closed at once: the client retries, and
+//! accepting never blocks. Every task belongs to the future that [`serve`] returns: dropping it
+//! closes every connection. Calls end with their connection. The caller sets the deadline of a
+//! call: when it gives up, it resets its stream, and the call is dropped here.
 
 use std::{convert::Infallible, fmt, future::Future, io, pin::pin, sync::Arc, time::Duration};
 
@@ -41,44 +42,51 @@ use super::{
     tls::{self, NotAPeerCertificate},
 };
 
-/// How long a handshake may take: three round trips on the worst link, with room for a loaded machine.
+/// How long a handshake may take: three round trips on the worst link, with room for a loaded
+/// machine.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Calls at once over one connection: a voter relays the streams of all members attached to it over its one connection
-/// to the leader.
+/// Calls at once over one connection: a voter relays the streams of all members attached to it over
+/// its one connection to the leader.
 const MAX_CALLS: u32 = 8192;
 
 /// Calls at once over one connection of a stranger. A newcomer makes one.
 const MAX_STRANGER_CALLS: usize = 2;
 
-/// The largest message of a stranger: a request to join, with the most labels that a member may have.
+/// The largest message of a stranger: a request to join, with the most labels that a member may
+/// have.
 pub const MAX_STRANGER_MESSAGE_BYTES: usize = 64 * 1024;
 
-/// How much waits to be sent on one stream. When all members are told something at once, this many bytes are in memory for each.
+/// How much waits to be sent on one stream. When all members are told something at once, this many
+/// bytes are in memory for each.
 const MAX_WAITING_TO_SEND: usize = 32 * 1024;
 
-/// A ping is sent on a connection that has been idle for this long. Slower than the client's keepalive
-/// ([`super::client`]): here it only frees the resources of a vanished caller; leases detect a lost member.
+/// A ping is sent on a connection that has been idle for this long. Slower than the client's
+/// keepalive ([`super::client`]): here it only frees the resources of a vanished caller; leases
+/// detect a lost member.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The pause after a failed accept. Accepting fails when file descriptors run out, and would fail again at once.
+/// The pause after a failed accept. Accepting fails when file descriptors run out, and would fail
+/// again at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long open calls may take to end after a shutdown began. Then every open stream is closed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
-/// At most this many log lines about closed connections per [`LOG_WINDOW`]: any caller can cause them.
+/// At most this many log lines about closed connections per [`LOG_WINDOW`]: any caller can cause
+/// them.
 const LOG_LINES_PER_WINDOW: u32 = 10;
 const LOG_WINDOW: Duration = Duration::from_mins(1);
 
-/// The calls that are served, by who makes them. A message is in memory until it is whole, so how large it may be depends on the caller.
+/// The calls that are served, by who makes them. A message is in memory until it is whole, so how
+/// large it may be depends on the caller.
 #[derive(Clone)]
 pub struct Services {
     /// For members, and for voters that the ledger here does not know yet.
     pub members: Routes,
-    /// For all others. To accept messages up to [`MAX_STRANGER_MESSAGE_BYTES`]: a stream that a member begins before the ledger here knows it
-    /// ends with a larger one, and begins again.
+    /// For all others. To accept messages up to [`MAX_STRANGER_MESSAGE_BYTES`]: a stream that a
+    /// member begins before the ledger here knows it ends with a larger one, and begins again.
     pub strangers: Routes,
     /// Whether a key that belongs to no member is known as a voter's.
     pub is_voter: Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>,
@@ -90,10 +98,11 @@ impl fmt::Debug for Services {
     }
 }
 
-/// Serves `services` on `listener`, authenticated by `credentials`, until `shutdown` completes and the calls open at that
-/// moment have ended or a second has passed.
+/// Serves `services` on `listener`, authenticated by `credentials`, until `shutdown` completes and
+/// the calls open at that moment have ended or a second has passed.
 ///
-/// Each request carries the caller's key ([`super::peer_key`]). Fails only when TLS cannot be configured.
+/// Each request carries the caller's key ([`super::peer_key`]). Fails only when TLS cannot be
+/// configured.
 pub async fn serve(
     mut listener: Box<dyn Listener>,
     credentials: &Credentials,
@@ -293,7 +302,8 @@ async fn answer(
     routes.oneshot(request).await
 }
 
-/// Applies a change of the members to one connection. The time limit of a stranger that stays one is unchanged.
+/// Applies a change of the members to one connection. The time limit of a stranger that stays one
+/// is unchanged.
 fn apply_membership(
     place: &mut Place,
     now: Standing,
@@ -317,7 +327,8 @@ fn http(calls: Calls, standing: Standing) -> http2::Builder<Calls> {
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);
     if standing == Standing::Member {
         http.initial_connection_window_size(CONNECTION_WINDOW);
-        // A voter that stood still finds the calls that their callers gave up meanwhile. By default 21 end the connection.
+        // A voter that stood still finds the calls that their callers gave up meanwhile. By default
+        // 21 end the connection.
         http.max_pending_accept_reset_streams(MAX_CALLS as usize);
     }
     http

@@ -1,4 +1,5 @@
-//! A refusal because the caller follows another ledger of the federation than the leader, in the metadata of its status.
+//! A refusal because the caller follows another ledger of the federation than the leader, in the
+//! metadata of its status.
 
 use hanse_core::state::Succession;
 use tonic::{Status, metadata::MetadataValue};
@@ -6,7 +7,8 @@ use tonic::{Status, metadata::MetadataValue};
 /// The key of the metadata: a `Succession`, as JSON.
 const SUCCESSION: &str = "hanse-succession-bin";
 
-/// The refusal of a caller that follows the ledger with `theirs`, by a leader of the one with `ours`.
+/// The refusal of a caller that follows the ledger with `theirs`, by a leader of the one with
+/// `ours`.
 #[must_use]
 pub fn follows_another(theirs: u64, ours: Option<Succession>) -> Status {
     let Some(ours) = ours.filter(|ours| ours.index > theirs) else {

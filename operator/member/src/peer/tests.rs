@@ -1,5 +1,5 @@
-//! Peers over a network in memory: which servers a client accepts, which callers a server accepts and for how long, and
-//! how soon a silent peer is detected.
+//! Peers over a network in memory: which servers a client accepts, which callers a server accepts
+//! and for how long, and how soon a silent peer is detected.
 //!
 //! Time is paused: it advances only while every task waits, and then at once.
 

@@ -1,11 +1,11 @@
 //! Mutual TLS 1.3 in which a peer is identified by its key alone.
 //!
-//! The client accepts one key and its proven successors. The server accepts any key, because each call is authorized separately. Names,
-//! dates and issuers in certificates are not checked.
+//! The client accepts one key and its proven successors. The server accepts any key, because each
+//! call is authorized separately. Names, dates and issuers in certificates are not checked.
 //!
-//! The signature of the handshake is verified with the same key that was read from the certificate: the certificate is
-//! not parsed a second time, which could yield another key. No session is ever resumed: every connection proves its
-//! key.
+//! The signature of the handshake is verified with the same key that was read from the certificate:
+//! the certificate is not parsed a second time, which could yield another key. No session is ever
+//! resumed: every connection proves its key.
 
 use std::{io, sync::Arc};
 
@@ -32,7 +32,8 @@ use super::credentials::{Credentials, keys_of};
 /// gRPC uses HTTP/2 only.
 const ALPN: &[u8] = b"h2";
 
-/// The DER of an Ed25519 `SubjectPublicKeyInfo` up to the 32 bytes of the key (RFC 8410, section 4).
+/// The DER of an Ed25519 `SubjectPublicKeyInfo` up to the 32 bytes of the key (RFC 8410, section
+/// 4).
 const ED25519_SPKI: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
@@ -79,7 +80,8 @@ pub fn server_config(credentials: &Credentials) -> Result<ServerConfig, rustls::
     Ok(config)
 }
 
-/// The configuration of a client that accepts only the server key `pinned` and authenticates with `credentials`.
+/// The configuration of a client that accepts only the server key `pinned` and authenticates with
+/// `credentials`.
 pub fn client_config(
     credentials: &Credentials,
     pinned: PublicKey,

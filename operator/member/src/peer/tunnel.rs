@@ -1,4 +1,5 @@
-//! The connections between gateways: mutual TLS with pinned keys, one for each forwarded TCP connection.
+//! The connections between gateways: mutual TLS with pinned keys, one for each forwarded TCP
+//! connection.
 //!
 //! ```text
 //!  caller ── length (2 bytes), Request as JSON ──► host
@@ -38,7 +39,8 @@ const MAX_REQUEST_BYTES: u16 = 512;
 /// The most TLS configurations that are kept, one for each called gateway.
 const MAX_CONFIGS: usize = 1_024;
 
-/// Load balancers drop connections that are idle for a minute or more. A dead peer is noticed after 20 s and three probes.
+/// Load balancers drop connections that are idle for a minute or more. A dead peer is noticed after
+/// 20 s and three probes.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(20))
     .with_interval(Duration::from_secs(5))
@@ -68,8 +70,8 @@ pub enum Reply {
     Overloaded = 3,
 }
 
-/// The seeds of a member's gateway, the older seed first. They are hashes of the member's last two keys: a rotation replaces both keys,
-/// and the gateway learns nothing about the member's key.
+/// The seeds of a member's gateway, the older seed first. They are hashes of the member's last two
+/// keys: a rotation replaces both keys, and the gateway learns nothing about the member's key.
 pub fn gateway_seeds(ring: &Keyring) -> Vec<u8> {
     let derive =
         |key: &PrivateKey| Sha256::digest([&b"hanse/gateway/v1\0"[..], &key.seed()].concat());
@@ -126,7 +128,8 @@ impl Identity {
         Err(io::Error::other(refusal))
     }
 
-    /// Completes the handshake and reads the request. Returns them with the keys that the caller proved. The caller sets the timeout.
+    /// Completes the handshake and reads the request. Returns them with the keys that the caller
+    /// proved. The caller sets the timeout.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<(Tunnel, Vec<PublicKey>, Request)> {
         tune(&socket)?;
         let mut tunnel = self.acceptor.accept(ReadAhead::new(socket)).await?;

@@ -1,4 +1,5 @@
-//! Keys and files of age (<https://age-encryption.org/v1>). The keys are post-quantum, because other owners keep the ciphertext for ever.
+//! Keys and files of age (<https://age-encryption.org/v1>). The keys are post-quantum, because
+//! other owners keep the ciphertext for ever.
 
 use std::io::{Read as _, Write as _};
 
@@ -25,7 +26,8 @@ impl AgeKey {
         Self(derive("hanse/shares/v1", &member.seed()))
     }
 
-    /// The key to which `kubectl hanse` encrypts questions. It is another key, so that no question can have a share decrypted.
+    /// The key to which `kubectl hanse` encrypts questions. It is another key, so that no question
+    /// can have a share decrypted.
     pub fn for_questions(member: &PrivateKey) -> Self {
         Self(derive("hanse/questions/v1", &member.seed()))
     }
@@ -40,7 +42,8 @@ impl AgeKey {
         Digest(derive("hanse/circle/v1", &self.0))
     }
 
-    /// The password with which the followers of `workload` authenticate. Exactly the members of this circle can derive it.
+    /// The password with which the followers of `workload` authenticate. Exactly the members of
+    /// this circle can derive it.
     pub fn data_password(&self, workload: &WorkloadKey) -> String {
         hex::encode(derive(&format!("hanse/data/v1/{workload}\n"), &self.0))
     }
@@ -84,8 +87,8 @@ fn derive(purpose: &str, seed: &[u8; 32]) -> [u8; 32] {
         .into()
 }
 
-/// Compresses, encrypts, and encodes in Base64. Compression undoes the Base64 of the values, so a Secret hardly grows. `None` if
-/// `recipient` is no key.
+/// Compresses, encrypts, and encodes in Base64. Compression undoes the Base64 of the values, so a
+/// Secret hardly grows. `None` if `recipient` is no key.
 pub fn seal_to(recipient: &str, plain: &[u8]) -> Option<String> {
     let mut packer = GzEncoder::new(Vec::new(), Compression::default());
     packer.write_all(plain).ok()?;

@@ -36,7 +36,8 @@ pub struct DnsArguments {
         default_value = "[::]:7453"
     )]
     listen: SocketAddr,
-    /// The NS records of the zones. Defaults to MEMBER.hanse-ns.PARENT for each member that serves a zone
+    /// The NS records of the zones. Defaults to MEMBER.hanse-ns.PARENT for each member that serves
+    /// a zone
     #[arg(
         long = "dns-name-servers",
         env = "HANSE_DNS_NAME_SERVERS",

@@ -10,10 +10,12 @@ use super::LogFormat;
 /// The operator's flags. Without a name there is no gateway.
 #[derive(Debug, Clone, Default, Args)]
 pub struct GatewaySettings {
-    /// The name of the gateway's Service and Secret, and the value of the label hanse.dev/gateway on its pods
+    /// The name of the gateway's Service and Secret, and the value of the label hanse.dev/gateway
+    /// on its pods
     #[arg(id = "gateway_name", long = "gateway-name", env = "HANSE_GATEWAY_NAME")]
     pub name: Option<String>,
-    /// HOST:PORT at which other members reach the gateway. Defaults to the load balancer of its Service
+    /// HOST:PORT at which other members reach the gateway. Defaults to the load balancer of its
+    /// Service
     #[arg(id = "gateway_address", long = "gateway-address", env = "HANSE_GATEWAY_ADDRESS", requires = "gateway_name", value_parser = address)]
     pub address: Option<String>,
 }
@@ -25,13 +27,15 @@ fn address(text: &str) -> Result<String, String> {
 /// The flags of `hanse-operator gateway`.
 #[derive(Debug, Clone, Args)]
 pub struct GatewayArguments {
-    /// The name of the Secret with its key, and the value of the label hanse.dev/gateway on its tables
+    /// The name of the Secret with its key, and the value of the label hanse.dev/gateway on its
+    /// tables
     #[arg(long, env = "HANSE_GATEWAY_NAME")]
     pub name: String,
     /// The namespace of the operator
     #[arg(long, env = "HANSE_NAMESPACE", default_value = "hanse-system")]
     pub namespace: String,
-    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the default kubeconfig
+    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the
+    /// default kubeconfig
     #[arg(long, env = "HANSE_KUBECONFIG")]
     pub kubeconfig: Option<PathBuf>,
     /// The IP address to listen on

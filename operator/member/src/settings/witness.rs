@@ -36,7 +36,8 @@ pub struct WitnessArguments {
     /// Join with the invitation in this file if the data directory is empty
     #[arg(long)]
     invitation_file: Option<PathBuf>,
-    /// The provider of this machine, so that `kubectl hanse check` can tell whether one provider holds most votes
+    /// The provider of this machine, so that `kubectl hanse check` can tell whether one provider
+    /// holds most votes
     #[arg(long, default_value = "")]
     provider: String,
     /// Listen address for connections from other members

@@ -50,10 +50,12 @@ pub trait LocalVoter: Send + Sync {
     /// Like the remote procedure call `Attach`, without a socket.
     fn attach(&self, up: ReceiverStream<Up>) -> BoxStream<'static, Result<Down, Status>>;
 
-    /// Waits until this voter knows that another one leads than now, or, if it knows none yet, who does.
+    /// Waits until this voter knows that another one leads than now, or, if it knows none yet, who
+    /// does.
     fn another_leads(&self) -> BoxFuture<'static, ()>;
 
-    /// For how long its leader may be silent before this voter stands for election; `None` while it leads itself.
+    /// For how long its leader may be silent before this voter stands for election; `None` while it
+    /// leads itself.
     fn election_timeout(&self) -> Option<Duration>;
 
     /// Tells this voter that its own owner votes to expel `owner`.
@@ -64,10 +66,12 @@ pub trait LocalVoter: Send + Sync {
         None
     }
 
-    /// Tells this voter that the leader has just acknowledged a heartbeat that went through this voter.
+    /// Tells this voter that the leader has just acknowledged a heartbeat that went through this
+    /// voter.
     fn renewed(&self, _round_trip: Duration, _timings: Timings) {}
 
-    /// Tells this voter that the leader has just acknowledged a heartbeat that went through another voter.
+    /// Tells this voter that the leader has just acknowledged a heartbeat that went through another
+    /// voter.
     fn renewed_elsewhere(&self, _timings: Timings) {}
 }
 
@@ -80,14 +84,15 @@ pub(super) enum Target {
 
 /// The inputs of the uplink.
 pub struct UplinkSettings {
-    /// The federation this member belongs to, the ledger that it follows, and voters to try until the first slice names the
-    /// current ones.
+    /// The federation this member belongs to, the ledger that it follows, and voters to try until
+    /// the first slice names the current ones.
     pub membership: watch::Receiver<Membership>,
     /// This member's key.
     pub key: PrivateKey,
     /// Connections to other members.
     pub peers: Arc<Peers>,
-    /// This member's own voter; `None` until it runs. It is preferred: it knows first who leads next.
+    /// This member's own voter; `None` until it runs. It is preferred: it knows first who leads
+    /// next.
     pub local: watch::Receiver<Option<Arc<dyn LocalVoter>>>,
     /// When the lease of an earlier process on this machine ends.
     pub lease_ends: Option<Instant>,
@@ -95,7 +100,8 @@ pub struct UplinkSettings {
     pub boot: Boot,
     /// The last checkpoint of most voters that an earlier process of this member has stored.
     pub checkpoint: Option<SignedCheckpoint>,
-    /// Whether this process may be this member's voter. If not, another operator of this member may be, and is dialled too.
+    /// Whether this process may be this member's voter. If not, another operator of this member may
+    /// be, and is dialled too.
     pub votes: bool,
     /// Whether this operator acts on its cluster.
     pub role: watch::Receiver<Role>,
@@ -168,12 +174,14 @@ impl StreamEnd {
 pub(super) struct UpStream(mpsc::Sender<Up>);
 
 impl UpStream {
-    /// Whether half of the buffer is used, so that messages which can be asked for again should be dropped.
+    /// Whether half of the buffer is used, so that messages which can be asked for again should be
+    /// dropped.
     pub(super) fn is_crowded(&self) -> bool {
         self.0.capacity() < BUFFER / 2
     }
 
-    /// Sends without waiting. A full buffer ends the stream: the voter does not read it, so the member attaches again.
+    /// Sends without waiting. A full buffer ends the stream: the voter does not read it, so the
+    /// member attaches again.
     pub(super) fn send(&self, message: up::Message) -> Result<(), StreamEnd> {
         let sent = self.0.try_send(Up {
             message: Some(message),
@@ -241,7 +249,8 @@ async fn greet(
     }
 }
 
-/// The parts of the slice that the leader need not send again. After a recovery of the ledger, a generation may stand for another specification, so no part counts as known.
+/// The parts of the slice that the leader need not send again. After a recovery of the ledger, a
+/// generation may stand for another specification, so no part counts as known.
 fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
     let newest = newest.filter(|slice| slice.federation.succession == succession);
     let known = newest.map(Known::of).unwrap_or_default();
@@ -266,7 +275,8 @@ async fn connect(
     Ok(response.into_inner().boxed())
 }
 
-/// The other voters: from the newest slice or, before the first slice, from the settings; then those that a refusal named.
+/// The other voters: from the newest slice or, before the first slice, from the settings; then
+/// those that a refusal named.
 pub(super) fn voters(
     settings: &UplinkSettings,
     newest: Option<&Slice>,
@@ -294,8 +304,9 @@ pub(super) fn voters(
     voters
 }
 
-/// Sorts `voters` by when the member with the key `own` tries them. The order is as good as random and always the same: voters have about
-/// as many members each, and the others share those of one that fails.
+/// Sorts `voters` by when the member with the key `own` tries them. The order is as good as random
+/// and always the same: voters have about as many members each, and the others share those of one
+/// that fails.
 fn in_turn(voters: &mut [Peer], own: &PublicKey) {
     voters.sort_by_cached_key(|voter| {
         let place = Sha256::digest([own.0, voter.key.0].concat());
@@ -304,7 +315,8 @@ fn in_turn(voters: &mut [Peer], own: &PublicKey) {
     });
 }
 
-/// The timings that a voter sent, if they keep their own rules: without that a faulty voter could stop the heartbeats.
+/// The timings that a voter sent, if they keep their own rules: without that a faulty voter could
+/// stop the heartbeats.
 pub(super) fn usable(lease_ms: u64, heartbeat_ms: u64) -> Result<Timings, StreamEnd> {
     let timings = Timings {
         lease_ms,

@@ -1,4 +1,5 @@
-//! The leader's calls to this member, dry runs and inspections, and their answers. A call that is open when the stream ends gets no answer.
+//! The leader's calls to this member, dry runs and inspections, and their answers. A call that is
+//! open when the stream ends gets no answer.
 
 use std::collections::BTreeSet;
 

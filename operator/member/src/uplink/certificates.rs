@@ -1,4 +1,5 @@
-//! The open requests for the certificates of a slice's rows: at most one for each row, and no row waits for another.
+//! The open requests for the certificates of a slice's rows: at most one for each row, and no row
+//! waits for another.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -45,7 +46,8 @@ impl<'a, Row: Ord + Clone + Send + 'a> Certificates<'a, Row> {
         }
     }
 
-    /// Asks for the certificates that a row lacks now, in place of an obsolete request. The caller checks the row again after each answer.
+    /// Asks for the certificates that a row lacks now, in place of an obsolete request. The caller
+    /// checks the row again after each answer.
     pub fn ask(&mut self, row: Row, statements: Vec<Statement>) {
         let last = self.asked.get(&row).filter(|_| !statements.is_empty());
         let repeated = last.filter(|last| statements.iter().all(|it| last.statements.contains(it)));

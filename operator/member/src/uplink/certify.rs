@@ -54,13 +54,15 @@ impl Uplink {
         })
     }
 
-    /// The key that answers the fences in this member's pods. Rotations leave it, so that no pod has to restart.
+    /// The key that answers the fences in this member's pods. Rotations leave it, so that no pod
+    /// has to restart.
     #[doc(hidden)]
     pub fn fence_key(&self) -> PublicKey {
         self.own.peers.credentials().key.public()
     }
 
-    /// The leader's unverified answer. `None` without a stream, so that the caller holds up no other work.
+    /// The leader's unverified answer. `None` without a stream, so that the caller holds up no
+    /// other work.
     #[doc(hidden)]
     pub async fn look_up(&self, question: Lookup) -> Option<Found> {
         let asking = async {
@@ -71,7 +73,8 @@ impl Uplink {
         timeout(self.lookups.within, asking).await.ok()?
     }
 
-    /// Checks that `statement` holds now for most voters that this member believes. Below [`Level::TRUST`] the leader's word counts.
+    /// Checks that `statement` holds now for most voters that this member believes. Below
+    /// [`Level::TRUST`] the leader's word counts.
     pub async fn certify(&self, statement: Statement) -> Result<(), Uncertified> {
         if !self.is_strict() || is_on(Mutation::CheckStatement) {
             return Ok(());

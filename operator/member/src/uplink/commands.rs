@@ -1,7 +1,8 @@
 //! The member's commands: numbered, signed and sent one after the other.
 //!
-//! The ledger accepts a member's numbers in order only and answers a repetition with the first outcome. So one command
-//! is in flight at a time, and a command whose outcome is unknown is sent again, byte for byte, on the next stream.
+//! The ledger accepts a member's numbers in order only and answers a repetition with the first
+//! outcome. So one command is in flight at a time, and a command whose outcome is unknown is sent
+//! again, byte for byte, on the next stream.
 
 use hanse_core::{
     command::{Command, SignedCommand},
@@ -35,7 +36,8 @@ pub(super) struct Commands {
     key: PrivateKey,
     pending: mpsc::Receiver<Pending>,
     in_flight: Option<InFlight>,
-    /// This member's last number in the ledger: received from the voter in Welcome, then counted up here.
+    /// This member's last number in the ledger: received from the voter in Welcome, then counted up
+    /// here.
     sequence: u64,
     metrics: UplinkMetrics,
 }
@@ -57,8 +59,9 @@ impl Commands {
         }
     }
 
-    /// The next command to send, once none is in flight. Safe to cancel: no command is lost. One whose caller has stopped
-    /// waiting is not wanted any more: sent later, it could undo what was decided instead.
+    /// The next command to send, once none is in flight. Safe to cancel: no command is lost. One
+    /// whose caller has stopped waiting is not wanted any more: sent later, it could undo what was
+    /// decided instead.
     pub(super) async fn next(&mut self) -> Pending {
         while self.in_flight.is_none()
             && let Some(pending) = self.pending.recv().await
@@ -87,9 +90,10 @@ impl Commands {
         self.key = key;
     }
 
-    /// Begins a stream to a ledger at `sequence` and repeats the command in flight. Either the ledger has that command
-    /// (its number is the last, and the same bytes get the same answer) or it has not (its number is the next). Nobody waits
-    /// for the answer any more: then it is not repeated.
+    /// Begins a stream to a ledger at `sequence` and repeats the command in flight. Either the
+    /// ledger has that command (its number is the last, and the same bytes get the same answer) or
+    /// it has not (its number is the next). Nobody waits for the answer any more: then it is not
+    /// repeated.
     pub(super) fn resume(&mut self, up: &UpStream, sequence: u64) -> Result<(), StreamEnd> {
         self.sequence = sequence;
         let unanswered = self.in_flight.take();
@@ -125,7 +129,8 @@ impl Commands {
             rejection: Rejection::OutOfSequence { last, .. },
         } = answer
         {
-            // Another process of this member used this number. The ledger did not evaluate the command itself.
+            // Another process of this member used this number. The ledger did not evaluate the
+            // command itself.
             self.sequence = last;
             let InFlight {
                 command, answer, ..

@@ -1,7 +1,8 @@
-//! Asks for promises, and makes them, while no leader renews this operator's lease ([`hanse_core::failsafe`]).
+//! Asks for promises, and makes them, while no leader renews this operator's lease
+//! ([`hanse_core::failsafe`]).
 //!
-//! A second operator accepts no connection, so the letters go through the mailboxes of the members concerned and of the voters. One
-//! mailbox that both sides reach is enough.
+//! A second operator accepts no connection, so the letters go through the mailboxes of the members
+//! concerned and of the voters. One mailbox that both sides reach is enough.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,16 +39,19 @@ use crate::{
 const EXCHANGE_EVERY: Duration = Duration::from_millis(250);
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// How often a follower reads the promises of its other operator, so that an old promise delays no failover.
+/// How often a follower reads the promises of its other operator, so that an old promise delays no
+/// failover.
 const READ_EVERY: Duration = Duration::from_secs(10);
 
 /// The mailboxes that one operator calls.
 const MAX_MAILBOXES: usize = 32;
 
-/// The challenges of one host that are answered within [`PROMISE`]: twice as many as two operators make.
+/// The challenges of one host that are answered within [`PROMISE`]: twice as many as two operators
+/// make.
 const MAX_CHALLENGES: usize = 20;
 
-/// Runs until it is dropped. `maps` are the `ConfigMap`s of the operator's namespace; a witness has none, and promises nothing.
+/// Runs until it is dropped. `maps` are the `ConfigMap`s of the operator's namespace; a witness has
+/// none, and promises nothing.
 pub async fn keep_promising(uplink: &Uplink, maps: Option<Api<ConfigMap>>, entropy: &Entropy) {
     let failsafe = Failsafe {
         uplink,
@@ -86,7 +90,8 @@ struct Desk {
 /// The members with which this member exchanges letters.
 #[derive(Default)]
 struct Parties {
-    /// The successors of the workloads that may still run here, and the name servers, which only take note.
+    /// The successors of the workloads that may still run here, and the name servers, which only
+    /// take note.
     asked: BTreeSet<MemberName>,
     /// The hosts that this member follows.
     followed: BTreeSet<MemberName>,

@@ -23,7 +23,8 @@ pub(super) enum FeedError {
     OtherLedger,
 }
 
-/// After so many slices in a row that are older than the newest, that one is forgotten: no voter has it, so the one that sent it lied.
+/// After so many slices in a row that are older than the newest, that one is forgotten: no voter
+/// has it, so the one that sent it lied.
 const MOST_OUTDATED: u32 = 16;
 
 /// Publishes slices and keeps the slice of the open stream.
@@ -33,8 +34,9 @@ pub(super) struct Feed {
     of_stream: Option<Arc<Slice>>,
     /// The bytes received so far of an update that arrives in parts.
     parts: Vec<u8>,
-    /// How many slices in a row were older than the newest. From [`MOST_OUTDATED`] on the newest no longer counts; it stays published until
-    /// there is another, so that whoever follows slices sees what differs.
+    /// How many slices in a row were older than the newest. From [`MOST_OUTDATED`] on the newest no
+    /// longer counts; it stays published until there is another, so that whoever follows slices
+    /// sees what differs.
     outdated: u32,
     /// The federation that this member follows, and the entry with which its ledger began.
     pub(super) ledger: Option<(FederationId, Option<u64>)>,
@@ -84,7 +86,8 @@ impl Feed {
         let update = SliceUpdate::read(&bytes, MAX_SLICE_BYTES)
             .map_err(|error| FeedError::Unreadable(error.to_string()))?;
         let newest = self.newest();
-        // A whole slice may leave out what this member has from an earlier stream; a difference is one of this stream.
+        // A whole slice may leave out what this member has from an earlier stream; a difference is
+        // one of this stream.
         let has = match update {
             SliceUpdate::Whole { .. } => newest.clone(),
             SliceUpdate::Difference(_) => self.of_stream.clone(),

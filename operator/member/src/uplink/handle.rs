@@ -34,7 +34,8 @@ use crate::{
     peer::{Peers, proto::federation::up::Message},
 };
 
-/// Commands waiting to be sent. When the queue is full, `propose` waits: the observers slow down, nothing is dropped.
+/// Commands waiting to be sent. When the queue is full, `propose` waits: the observers slow down,
+/// nothing is dropped.
 const QUEUE: usize = 1_024;
 
 /// Questions waiting to be sent. When the queue is full, a further one is refused.
@@ -80,18 +81,22 @@ pub enum OwnCapacity {
 pub struct UplinkStanding {
     /// Whether a leader with a quorum acknowledged the last heartbeat in time.
     pub attached: bool,
-    /// When this member's lease ends on this machine's clock; `None` before the first acknowledged heartbeat.
+    /// When this member's lease ends on this machine's clock; `None` before the first acknowledged
+    /// heartbeat.
     pub lease_ends: Option<Instant>,
-    /// Whether the leader hears this operator and not the one of its member that acts on the cluster.
+    /// Whether the leader hears this operator and not the one of its member that acts on the
+    /// cluster.
     pub alone: bool,
     /// Since when `attached` has its value.
     pub since: Option<Instant>,
-    /// For how long the leader may be silent before this member stands for election; `None` if it leads or does not vote.
+    /// For how long the leader may be silent before this member stands for election; `None` if it
+    /// leads or does not vote.
     pub election_timeout: Option<Duration>,
     /// The ledger that a voter offers to follow instead of the one that this member follows.
     pub offered: Option<Succession>,
-    /// The role in which this operator received a slice on the open stream; `None` before that slice. A slice that was received on standby
-    /// may list placements that the active operator has removed since.
+    /// The role in which this operator received a slice on the open stream; `None` before that
+    /// slice. A slice that was received on standby may list placements that the active operator has
+    /// removed since.
     pub told_as: Option<Role>,
     /// Whether every voter that answers says that this member was revoked.
     pub revoked: bool,
@@ -209,8 +214,8 @@ impl Uplink {
         (uplink, ends)
     }
 
-    /// Proposes a command and waits for the ledger's outcome without a time limit. A queued command is sent until the
-    /// ledger answers.
+    /// Proposes a command and waits for the ledger's outcome without a time limit. A queued command
+    /// is sent until the ledger answers.
     pub async fn propose(&self, command: Command) -> Result<Outcome, UplinkGone> {
         let (answer, outcome) = oneshot::channel();
         self.proposals

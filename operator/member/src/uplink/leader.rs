@@ -21,7 +21,8 @@ use crate::{
 /// The leader of the open stream.
 #[derive(Default)]
 pub(super) struct StreamLeader {
-    /// The first index of the ledger and the newest term with a valid mandate. A former leader still has its old mandate.
+    /// The first index of the ledger and the newest term with a valid mandate. A former leader
+    /// still has its old mandate.
     newest: (u64, u64),
     /// `None` below level 3, where a leader or relay of an older build drops the tags.
     key: Option<LeaseKey>,

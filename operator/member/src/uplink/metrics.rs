@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use prometheus::{Histogram, HistogramOpts, IntCounterVec, Opts, Registry};
 
-/// A heartbeat takes 0.2 ms in a rack and 300 ms around the world. The stream ends after a lease (5 s by default)
-/// without an answer.
+/// A heartbeat takes 0.2 ms in a rack and 300 ms around the world. The stream ends after a lease
+/// (5 s by default) without an answer.
 const HEARTBEAT_BUCKETS_SECONDS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
 ];
 
-/// A commit takes two writes to a disk and a round trip: 2 ms in a rack, 400 ms around the world; one that survives an
-/// election takes seconds.
+/// A commit takes two writes to a disk and a round trip: 2 ms in a rack, 400 ms around the world;
+/// one that survives an election takes seconds.
 const COMMAND_BUCKETS_SECONDS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
@@ -48,8 +48,8 @@ pub struct UplinkMetrics {
 }
 
 impl UplinkMetrics {
-    /// Declares the families of the uplink on `registry`, each series at zero: `rate()` does not count the first event
-    /// of a series that appears only with that event.
+    /// Declares the families of the uplink on `registry`, each series at zero: `rate()` does not
+    /// count the first event of a series that appears only with that event.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let metrics = Self {
             commands: IntCounterVec::new(

@@ -1,4 +1,5 @@
-//! The state that lets this member's workloads run beyond its lease. Each operator of the member keeps its own state.
+//! The state that lets this member's workloads run beyond its lease. Each operator of the member
+//! keeps its own state.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +28,8 @@ pub struct Permits {
     asked_by: Mutex<BTreeMap<MemberName, Instant>>,
     /// The promises that this member has made.
     pub promised: Promised,
-    /// Whether this process is the first after a boot. A person may have declared its member off meanwhile.
+    /// Whether this process is the first after a boot. A person may have declared its member off
+    /// meanwhile.
     pub has_booted: AtomicBool,
     pub fences: Fences,
     pub mailbox: Arc<Mailbox>,

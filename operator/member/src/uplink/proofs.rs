@@ -1,4 +1,5 @@
-//! The checkpoints of the ledger that most voters have signed, and whether this member's slice matches them.
+//! The checkpoints of the ledger that most voters have signed, and whether this member's slice
+//! matches them.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -14,16 +15,18 @@ use tracing::{error, info, warn};
 
 use crate::identity::Membership;
 
-/// The last slices of a stream that are kept. They share what did not change. Of a checkpoint that is older than all of them this member
-/// cannot say what it was told, and waits for the next one.
+/// The last slices of a stream that are kept. They share what did not change. Of a checkpoint that
+/// is older than all of them this member cannot say what it was told, and waits for the next one.
 const RECENT: usize = 64;
 
 /// The facts about the ledger that this member knows without trusting the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assurance {
-    /// The newest checkpoint that most voters signed, and that contradicts none before. All its signatures hold.
+    /// The newest checkpoint that most voters signed, and that contradicts none before. All its
+    /// signatures hold.
     pub signed: Option<Arc<SignedCheckpoint>>,
-    /// Whether this member was told what most voters decided, by the last checkpoint that could show it.
+    /// Whether this member was told what most voters decided, by the last checkpoint that could
+    /// show it.
     pub told: Told,
     /// The entry of that checkpoint.
     pub compared: u64,
@@ -92,7 +95,8 @@ impl Proofs {
         self.waiting = None;
     }
 
-    /// Takes over a proof. An error if the leader's ledger is not the one that this member has followed.
+    /// Takes over a proof. An error if the leader's ledger is not the one that this member has
+    /// followed.
     pub(super) fn take(&mut self, own: &Membership, proof: Proof) -> Result<(), CheckpointError> {
         let next = &proof.signed;
         let kept = self.assurance.borrow().signed.clone();
@@ -101,7 +105,8 @@ impl Proofs {
         let since = own.succession.map_or(0, |it| it.index);
         let is_ours =
             (next.checkpoint.federation, next.checkpoint.since) == (own.federation, since);
-        // An older one shows nothing new: another leader had collected it before this member heard a newer one.
+        // An older one shows nothing new: another leader had collected it before this member heard
+        // a newer one.
         let anchored = own.owners.anchor.as_ref().map(|it| it.checkpoint.place());
         if !is_ours || Some(next.checkpoint.place()) < last.max(anchored) {
             return Ok(());
@@ -148,7 +153,8 @@ impl Proofs {
         self.compare(member);
     }
 
-    /// Compares what this member was told with the proof that waits, if the slice at its entry is there.
+    /// Compares what this member was told with the proof that waits, if the slice at its entry is
+    /// there.
     fn compare(&mut self, member: &MemberName) {
         let Some(proof) = &self.waiting else {
             return;
@@ -193,7 +199,8 @@ mod tests {
 
     use super::*;
 
-    /// The checkpoint that the only voter has signed after the entry `index`, with a chain head that begins with `head`.
+    /// The checkpoint that the only voter has signed after the entry `index`, with a chain head
+    /// that begins with `head`.
     fn proof(since: u64, index: u64, head: u8) -> Proof {
         let key = PrivateKey::from_seed(&[1; 32]);
         let checkpoint = Checkpoint {

@@ -20,7 +20,8 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// Takes over why another attempt failed. A reason that does not change by asking again is logged once.
+    /// Takes over why another attempt failed. A reason that does not change by asking again is
+    /// logged once.
     pub(super) fn note(&mut self, end: &StreamEnd) {
         let stays = match end {
             StreamEnd::Revoked(_) => {
@@ -38,8 +39,8 @@ impl Refusals {
         }
     }
 
-    /// Whether this member was told that it is revoked as often as there can be voters. They are asked in turn, and a single stream that
-    /// opens resets the count.
+    /// Whether this member was told that it is revoked as often as there can be voters. They are
+    /// asked in turn, and a single stream that opens resets the count.
     pub(super) fn show_revocation(&self) -> bool {
         self.revocations >= MAX_VOTERS
     }

@@ -15,7 +15,8 @@ use crate::{environment::Environment, identity::KeptLease};
 /// The file in the data directory that holds the newest checkpoint.
 const CHECKPOINT: &str = "checkpoint.json";
 
-/// Stores in `directory` what the next process of this member has to know, whenever it changes. Returns when the uplink ends.
+/// Stores in `directory` what the next process of this member has to know, whenever it changes.
+/// Returns when the uplink ends.
 pub async fn remember(uplink: Uplink, directory: PathBuf, environment: Environment) {
     tokio::join!(
         remember_lease(uplink.clone(), directory.clone(), environment.clone()),
@@ -25,7 +26,8 @@ pub async fn remember(uplink: Uplink, directory: PathBuf, environment: Environme
 
 /// Stores the end of the lease in `directory` whenever it changes. Returns when the uplink ends.
 ///
-/// Beside the uplink, because a slow disk must not hold up heartbeats. An end that is stored late is only an earlier one.
+/// Beside the uplink, because a slow disk must not hold up heartbeats. An end that is stored late
+/// is only an earlier one.
 async fn remember_lease(uplink: Uplink, directory: PathBuf, environment: Environment) {
     let store = async |ends: Instant| -> io::Result<()> {
         let kept = KeptLease::ending_at(ends, &environment)?;
@@ -45,15 +47,16 @@ async fn remember_lease(uplink: Uplink, directory: PathBuf, environment: Environ
     }
 }
 
-/// The checkpoint that is stored in `directory`. `None` if there is none, or none that this version can read: then this member believes the
-/// voters that it meets first.
+/// The checkpoint that is stored in `directory`. `None` if there is none, or none that this version
+/// can read: then this member believes the voters that it meets first.
 #[must_use]
 pub fn kept_checkpoint(directory: &Path, environment: &Environment) -> Option<SignedCheckpoint> {
     let text = environment.disk.read(&directory.join(CHECKPOINT)).ok()?;
     serde_json::from_slice(&text).ok()
 }
 
-/// Stores the newest checkpoint in `directory` whenever there is another one. Returns when the uplink ends.
+/// Stores the newest checkpoint in `directory` whenever there is another one. Returns when the
+/// uplink ends.
 async fn remember_checkpoint(uplink: Uplink, directory: PathBuf, environment: Environment) {
     let mut assurance = uplink.assurance();
     let mut stored = assurance.borrow_and_update().signed.clone();

@@ -1,4 +1,5 @@
-//! This member's requests to the leader: sent as they come, answered in any order. A request is not sent again on the next stream.
+//! This member's requests to the leader: sent as they come, answered in any order. A request is not
+//! sent again on the next stream.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -79,7 +80,8 @@ impl<Q, A> Requests<Q, A> {
         timeout(self.within, self.exchange(question)).await.ok()?
     }
 
-    /// [`ask`](Self::ask) without the time limit, for a caller that counts an earlier wait against the limit too.
+    /// [`ask`](Self::ask) without the time limit, for a caller that counts an earlier wait against
+    /// the limit too.
     pub(super) async fn exchange(&self, question: Q) -> Option<A> {
         let (answer, answered) = oneshot::channel();
         self.queue.send(Asked { question, answer }).await.ok()?;

@@ -1,7 +1,8 @@
 //! Chooses the voter for the next stream.
 //!
-//! A member's own voter comes first while it is in contact with a leader: then no third cluster can interrupt the stream. The other voters
-//! are tried in turn. An attempt at a slow or dead voter costs much of a lease, so a voter under suspicion is left out while the lease runs.
+//! A member's own voter comes first while it is in contact with a leader: then no third cluster can
+//! interrupt the stream. The other voters are tried in turn. An attempt at a slow or dead voter
+//! costs much of a lease, so a voter under suspicion is left out while the lease runs.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -11,11 +12,13 @@ use tokio::time::Instant;
 use super::attach::{LocalVoter, Target};
 use crate::peer::Peer;
 
-/// The pause before an own voter that has failed is preferred again. It doubles with each failure in a term, up to the second value.
+/// The pause before an own voter that has failed is preferred again. It doubles with each failure
+/// in a term, up to the second value.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_mins(10);
 
-/// The own voter was in contact with the leader of `term`, and still got no acknowledgement from it.
+/// The own voter was in contact with the leader of `term`, and still got no acknowledgement from
+/// it.
 #[derive(Clone, Copy)]
 struct OwnFailure {
     term: u64,
@@ -60,7 +63,8 @@ impl Route {
         targets.into_iter().nth(self.turn)
     }
 
-    /// Whether the own voter is the first choice now, also for a stream that works through another voter.
+    /// Whether the own voter is the first choice now, also for a stream that works through another
+    /// voter.
     pub(super) fn prefers(&self, own: &dyn LocalVoter) -> bool {
         own.contact().is_some_and(|leadership| {
             self.own_failure.is_none_or(|failure| {

@@ -1,4 +1,5 @@
-//! The addresses of the voters as most voters confirm them. A leader could otherwise keep a member to itself after it was expelled.
+//! The addresses of the voters as most voters confirm them. A leader could otherwise keep a member
+//! to itself after it was expelled.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -25,7 +26,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(30);
 /// After so many failed checks in a row, a second apart, the member tries another voter.
 const ATTEMPTS: u32 = 5;
 
-/// Stores the certified addresses, and ends a stream whose leader gets no certificate. Runs until it is dropped.
+/// Stores the certified addresses, and ends a stream whose leader gets no certificate. Runs until
+/// it is dropped.
 pub async fn keep_seats_certified(uplink: Uplink, membership: KeptMembership) {
     let (mut slices, mut failures) = (uplink.slice(), 0);
     loop {

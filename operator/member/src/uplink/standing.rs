@@ -8,7 +8,8 @@ use tracing::{info, warn};
 
 use super::handle::UplinkStanding;
 
-/// The sending half of [`Uplink::standing`](super::Uplink::standing). Its receivers are woken only by a change.
+/// The sending half of [`Uplink::standing`](super::Uplink::standing). Its receivers are woken only
+/// by a change.
 pub(super) struct Standing(pub(super) watch::Sender<UplinkStanding>);
 
 impl Standing {

@@ -1,4 +1,5 @@
-//! The one task that keeps a stream to a voter: attach, send and receive until the stream ends, attach again.
+//! The one task that keeps a stream to a voter: attach, send and receive until the stream ends,
+//! attach again.
 //!
 //! This file chooses and opens streams. [`conversation`] talks on the open stream.
 
@@ -112,8 +113,9 @@ struct Task {
     next_beat: u64,
     suspends: Suspends,
     route: Route,
-    /// The stream that fell silent or gives way to the own voter, until another stream is open. A slow leader may answer it sooner than it
-    /// opens a new stream, and over a long distance the opening takes long enough for a suspicion.
+    /// The stream that fell silent or gives way to the own voter, until another stream is open. A
+    /// slow leader may answer it sooner than it opens a new stream, and over a long distance the
+    /// opening takes long enough for a suspicion.
     silent: Option<Conversation>,
     /// The voters that the last refusal named, until a stream is open.
     named: Vec<Peer>,
@@ -220,8 +222,8 @@ impl Task {
         }
     }
 
-    /// Waits for `future`. Meanwhile the silent stream is read, and carries heartbeats once it answers again: the leader must not go on
-    /// hearing a member that cannot hear the leader.
+    /// Waits for `future`. Meanwhile the silent stream is read, and carries heartbeats once it
+    /// answers again: the leader must not go on hearing a member that cannot hear the leader.
     async fn keep_silent_stream<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         while let Some(mut open) = self.silent.take() {

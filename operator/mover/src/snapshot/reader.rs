@@ -25,7 +25,8 @@ use crate::{
     volume,
 };
 
-/// The maximum number of open connections: the primary, and room for peers that never finish a handshake.
+/// The maximum number of open connections: the primary, and room for peers that never finish a
+/// handshake.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The primary's message to a reader.
@@ -46,7 +47,8 @@ pub(crate) struct Outcome {
     pub gaps: Gaps,
 }
 
-/// Serves the primary with the volumes of a snapshot. It blocks, and returns only if it cannot listen.
+/// Serves the primary with the volumes of a snapshot. It blocks, and returns only if it cannot
+/// listen.
 pub fn read_snapshot(paths: Paths, listen: SocketAddr) -> Result<()> {
     let listener = TcpListener::bind(crate::listen::available(listen))
         .with_context(|| format!("cannot listen on {listen}"))?;
@@ -105,7 +107,8 @@ fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
     })
 }
 
-/// A rustic source for the entries of a snapshot. It adjusts their metadata, so that the next snapshot can be compared with them.
+/// A rustic source for the entries of a snapshot. It adjusts their metadata, so that the next
+/// snapshot can be compared with them.
 struct Frozen {
     scan: Scan,
     synced: Timestamp,
@@ -123,10 +126,12 @@ impl ReadSource for Frozen {
         let synced = self.synced;
         Box::new(self.scan.entries().map(move |entry| {
             let mut entry = entry?;
-            // Each snapshot has a different device id, which would change every directory of the copy.
+            // Each snapshot has a different device id, which would change every directory of the
+            // copy.
             let volume = entry.path.iter().next().unwrap_or_default();
             entry.node.meta.device_id = name_hash(volume).into();
-            // After the sync, a file's ctime can reach the disk before its content. Recording a different ctime makes the next copy read the file.
+            // After the sync, a file's ctime can reach the disk before its content. Recording a
+            // different ctime makes the next copy read the file.
             if let Some(ctime) = &mut entry.node.meta.ctime
                 && (*ctime > synced || !is_settled(*ctime, synced))
             {

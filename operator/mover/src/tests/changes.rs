@@ -73,7 +73,8 @@ fn change(site: &Site, places: &mut [&str; FILES], random: &mut Rng) {
         }
         _ => open("log", true).write_all(&[b'r'; RECORD_BYTES]).unwrap(),
     }
-    // Simulate computation between writes. Without this delay, no copy of the table could ever be consistent.
+    // Simulate computation between writes. Without this delay, no copy of the table could ever be
+    // consistent.
     thread::sleep(std::time::Duration::from_micros(random.u64(..1_500)));
 }
 
@@ -157,7 +158,8 @@ fn every_file_of_a_copy_is_a_version_that_existed() {
 #[test]
 fn a_checkpoint_that_rotates_during_a_copy_is_replaced_by_its_successor() {
     let (primary, replica) = (Site::new(), Site::new());
-    // These files sort before the checkpoints, so a scan reaches a checkpoint long after it has listed the directory.
+    // These files sort before the checkpoints, so a scan reaches a checkpoint long after it has
+    // listed the directory.
     for number in 0..300 {
         primary.write(&format!("a-{number}"), "sample");
     }

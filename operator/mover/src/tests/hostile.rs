@@ -43,7 +43,8 @@ impl ReadSource for Forged {
     }
 }
 
-/// Stores `tree` as a copy. Also orders the follower to discard its files, so that only the validation of the tree can reject the copy.
+/// Stores `tree` as a copy. Also orders the follower to discard its files, so that only the
+/// validation of the tree can reject the copy.
 fn forge(site: &Site, tree: &Forged) -> Received {
     site.order("discard", "1");
     let (store, options) = (site.store(), BackupOptions::default());

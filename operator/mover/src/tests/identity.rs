@@ -1,4 +1,5 @@
-//! A volume is overwritten only by a newer copy of its data, and a primary does not serve replaced volumes.
+//! A volume is overwritten only by a newer copy of its data, and a primary does not serve replaced
+//! volumes.
 
 use std::{fs, path::Path, process::Command};
 

@@ -1,4 +1,5 @@
-//! Compatibility with the volumes and stores that the movers of earlier releases wrote (`e2e/releases`).
+//! Compatibility with the volumes and stores that the movers of earlier releases wrote
+//! (`e2e/releases`).
 
 use std::{fs, net::TcpListener, path::Path, sync::Arc, thread, time::Duration};
 
@@ -16,7 +17,8 @@ const WITHOUT_MARKERS: &[u8] = include_bytes!("../../../../e2e/releases/0c3f3fe/
 const WITH_AN_OLDER_COPY: &[u8] = include_bytes!("../../../../e2e/releases/500bd83/movers.tar.gz");
 const WITH_TWO_SETS: &[u8] = include_bytes!("../../../../e2e/releases/3a0b1f30/movers.tar.gz");
 
-/// Unpacks `archive`, including the extended attributes, which hold the markers, and the mtimes of the directories.
+/// Unpacks `archive`, including the extended attributes, which hold the markers, and the mtimes of
+/// the directories.
 fn unpack(archive: &[u8], directory: &Path) {
     let open = || tar::Archive::new(GzDecoder::new(archive));
     open().unpack(directory).unwrap();

@@ -121,7 +121,8 @@ fn a_replica_is_never_copied_ahead_of_its_leader_to_either_of_two_followers() {
     });
     let is_over = Mutex::new(false);
     let copies = thread::scope(|scope| {
-        // The writer writes each number to the last set first, and to all other sets before the next number.
+        // The writer writes each number to the last set first, and to all other sets before the
+        // next number.
         scope.spawn(|| {
             for (number, set) in (2..).flat_map(|number: u64| [2, 1, 0].map(|set| (number, set))) {
                 loop {

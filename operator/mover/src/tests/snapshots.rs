@@ -1,4 +1,5 @@
-//! Copies from snapshots. The test does the job of the operator, and `cp` does the job of the storage.
+//! Copies from snapshots. The test does the job of the operator, and `cp` does the job of the
+//! storage.
 
 use std::{net::TcpListener, process::Command, sync::Arc, thread};
 

@@ -27,7 +27,8 @@ fn quiet_pair() -> (Site, Site, Follower) {
     (primary, replica, follower)
 }
 
-/// Returns the number of entries that the primary passed to rustic for the last copy, not counting the directories that it entered.
+/// Returns the number of entries that the primary passed to rustic for the last copy, not counting
+/// the directories that it entered.
 fn visited(replica: &Site) -> u64 {
     let store = replica.store();
     let id = store.state().good.unwrap().snapshot.into();
@@ -35,7 +36,8 @@ fn visited(replica: &Site) -> u64 {
     snapshot.summary.unwrap().total_files_processed
 }
 
-/// Copies until the primary has skipped the whole volume twice. An entry counts as changed for two ticks of the clock.
+/// Copies until the primary has skipped the whole volume twice. An entry counts as changed for two
+/// ticks of the clock.
 fn copy_until_quiet(follower: &mut Follower, replica: &Site) {
     let (began, mut quiet) = (Instant::now(), 0);
     while quiet < 2 {

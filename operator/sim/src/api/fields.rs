@@ -1,7 +1,8 @@
 //! The field managers of an object, and server-side apply.
 //!
-//! The rules are those of Kubernetes, with one exception: a list is one field here, whatever its schema says. So two managers cannot own
-//! items of one list, as they can own the containers of a pod.
+//! The rules are those of Kubernetes, with one exception: a list is one field here, whatever its
+//! schema says. So two managers cannot own items of one list, as they can own the containers of a
+//! pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,9 @@ pub struct Conflict {
 }
 
 impl Ownership {
-    /// Applies `wanted` to `live` as `manager`. A field that `manager` has applied before and now leaves out is removed, unless another manager owns it too. Without `force`, a field that another manager owns with another value is a conflict.
+    /// Applies `wanted` to `live` as `manager`. A field that `manager` has applied before and now
+    /// leaves out is removed, unless another manager owns it too. Without `force`, a field that
+    /// another manager owns with another value is a conflict.
     pub fn apply(
         &mut self,
         live: &Value,

@@ -107,7 +107,8 @@ pub fn served() -> Vec<Kind> {
     ]
 }
 
-/// The document at the discovery path `segments`, if there is one there: in the aggregated form or in the older one.
+/// The document at the discovery path `segments`, if there is one there: in the aggregated form or
+/// in the older one.
 #[must_use]
 pub fn document(kinds: &[Kind], segments: &[&str], aggregated: bool) -> Option<Value> {
     match segments {

@@ -16,7 +16,8 @@ use super::{
 
 mod commit;
 
-/// The number of changes from which a watch can resume. A watch that has missed more changes starts again.
+/// The number of changes from which a watch can resume. A watch that has missed more changes starts
+/// again.
 const KEPT_CHANGES: usize = 500;
 
 /// The finalizer of what is to go only after what it owns.
@@ -192,7 +193,8 @@ impl Store {
             .collect()
     }
 
-    /// Stores a new object. An Event replaces one of the same name: kube ends these names with the system's time, which does not advance here.
+    /// Stores a new object. An Event replaces one of the same name: kube ends these names with the
+    /// system's time, which does not advance here.
     pub fn create(
         &mut self,
         id: &Id,
@@ -288,7 +290,8 @@ impl Store {
         self.put(id, next, stored.ownership);
     }
 
-    /// The events that a watch of a kind has missed since `revision`; `None` if that revision is too old.
+    /// The events that a watch of a kind has missed since `revision`; `None` if that revision is
+    /// too old.
     #[must_use]
     pub fn since(
         &self,

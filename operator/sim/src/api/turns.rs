@@ -20,8 +20,9 @@ pub struct Turns {
 impl Turns {
     /// `operator` writes at `now`.
     ///
-    /// Another one may take over once the first has not renewed its `Lease` for as long as that is valid, and the first may return once
-    /// the other has not. So whoever writes before and after another one had a pause at least as long.
+    /// Another one may take over once the first has not renewed its `Lease` for as long as that is
+    /// valid, and the first may return once the other has not. So whoever writes before and after
+    /// another one had a pause at least as long.
     pub fn acts(&mut self, operator: &str, now: Duration) {
         if let Some((_, at)) = self.last.as_mut().filter(|(name, _)| name == operator) {
             *at = now;

@@ -1,4 +1,5 @@
-//! The stream of a watch. It sends each change after a short delay, until the API server is down or the watch times out.
+//! The stream of a watch. It sends each change after a short delay, until the API server is down or
+//! the watch times out.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};

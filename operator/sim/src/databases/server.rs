@@ -63,7 +63,8 @@ impl Server {
         self.log.last().map_or(0, |write| write.timeline)
     }
 
-    /// Becomes a primary or a replica, and writes if it is a primary. Returns whether it was promoted.
+    /// Becomes a primary or a replica, and writes if it is a primary. Returns whether it was
+    /// promoted.
     pub(super) fn take_role(&mut self, now_ms: u64) -> bool {
         let has_data = !self.log.is_empty() || self.settings.starts_empty;
         if !self.is_up || self.settings.is_stopped || !has_data {
@@ -82,7 +83,8 @@ impl Server {
         is_promoted
     }
 
-    /// Streams from `source`, at a random pace. Returns the last write that this acknowledges, with its index.
+    /// Streams from `source`, at a random pace. Returns the last write that this acknowledges, with
+    /// its index.
     pub(super) fn replicate(
         &mut self,
         source: Option<&mut Self>,

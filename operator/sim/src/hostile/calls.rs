@@ -171,7 +171,8 @@ impl Forger {
                     payload: Some(Payload::Membership(self.alone())),
                 };
                 let previous = self.id(index);
-                // A voter ignores an entry that it has applied already, so only the oracle can tell.
+                // A voter ignores an entry that it has applied already, so only the oracle can
+                // tell.
                 self.append(Some(previous), vec![entry]).await;
                 None
             }

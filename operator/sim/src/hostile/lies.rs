@@ -89,8 +89,8 @@ fn roll_back(slice: &mut Slice, siege: &Siege) {
     }
 }
 
-/// Adds the editor's row from before its rotation to an encoded update. All members share the encoded list of members, so a change of
-/// a slice's list would not be sent.
+/// Adds the editor's row from before its rotation to an encoded update. All members share the
+/// encoded list of members, so a change of a slice's list would not be sent.
 fn show_retired_key(pieces: &mut Vec<Bytes>, siege: &Siege) -> Option<()> {
     let mut update = SliceUpdate::read(&pieces.concat(), usize::MAX / 2).ok()?;
     if let SliceUpdate::Difference(difference) = &mut update {
@@ -101,7 +101,8 @@ fn show_retired_key(pieces: &mut Vec<Bytes>, siege: &Siege) -> Option<()> {
     Some(())
 }
 
-/// Adds a placement that `key` has signed, in the name of `home` or of the author of a genuine placement.
+/// Adds a placement that `key` has signed, in the name of `home` or of the author of a genuine
+/// placement.
 fn forge_workload(slice: &mut Slice, key: &PrivateKey, home: Option<MemberName>) -> Option<()> {
     let workload: WorkloadKey = "beta/shop/duplicated-forged".parse().ok()?;
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": FORGED}});

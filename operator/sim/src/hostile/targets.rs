@@ -1,5 +1,6 @@
-//! Two workloads of an honest owner that the hostile owner claims to have hosted, and tries to roll back: a `Single` with data, and a
-//! workload with a host name. Each has a second version with one more claim, which another cluster of that owner signs.
+//! Two workloads of an honest owner that the hostile owner claims to have hosted, and tries to roll
+//! back: a `Single` with data, and a workload with a host name. Each has a second version with one
+//! more claim, which another cluster of that owner signs.
 
 use hanse_core::{
     id::WorkloadKey,
@@ -17,7 +18,8 @@ use tokio::time::sleep;
 use super::{HOSTS, OWNER};
 use crate::{clients::insist, member::SimulatedMember, world::LOOK_EVERY};
 
-/// The cluster that signs the second versions. It has no vote, and the hostile owner has stolen its first key.
+/// The cluster that signs the second versions. It has no vote, and the hostile owner has stolen its
+/// first key.
 pub const EDITOR: &str = "elm";
 
 /// The names of the workloads.
@@ -40,7 +42,8 @@ fn claim(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec})
 }
 
-/// The hostile owner is no allowed owner of the `Single`. It is an allowed owner of the site, but outside its domicile.
+/// The hostile owner is no allowed owner of the `Single`. It is an allowed owner of the site, but
+/// outside its domicile.
 fn spec(name: &str, claims: &[String]) -> Value {
     let mut manifests: Vec<Value> = claims.iter().map(|name| claim(name)).collect();
     if name == NAMES[1] {
@@ -58,7 +61,8 @@ fn spec(name: &str, claims: &[String]) -> Value {
     json!({"manifests": manifests, "placement": {"mode": "Single", "owners": []}, "failover": {"standby": 1}, "data": {"driver": "Volumes"}})
 }
 
-/// Applies the first versions in their home, and the second versions in the editor once the simulation has noted the first.
+/// Applies the first versions in their home, and the second versions in the editor once the
+/// simulation has noted the first.
 pub async fn furnish(member: &SimulatedMember) {
     let is_editor = member.name == EDITOR;
     let siege = member.scene.siege();

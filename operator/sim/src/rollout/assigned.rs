@@ -1,15 +1,18 @@
-//! Checks that each host follows the revisions that the ledger has assigned to it, in their order. A host may lag.
+//! Checks that each host follows the revisions that the ledger has assigned to it, in their order.
+//! A host may lag.
 //!
 //! No gate fails in the simulation, so no host has a cause to switch back by itself.
 
 use std::collections::BTreeMap;
 
-/// For each host, the revision that it runs, followed by the revisions that the ledger has assigned since.
+/// For each host, the revision that it runs, followed by the revisions that the ledger has assigned
+/// since.
 #[derive(Debug, Default)]
 pub struct Assigned(BTreeMap<String, Vec<u32>>);
 
 impl Assigned {
-    /// Notes the ledger's current assignment of a host, and checks the revision in the host's cluster.
+    /// Notes the ledger's current assignment of a host, and checks the revision in the host's
+    /// cluster.
     pub fn check(&mut self, host: &str, assigned: u32, applied: Option<u32>) -> Result<(), String> {
         let allowed = self.0.entry(host.to_owned()).or_default();
         if allowed.last() != Some(&assigned) {

@@ -25,7 +25,8 @@ pub fn tell(lies: &mut RolloutLies, slice: &mut Slice) {
     }
 }
 
-/// It names only revisions that the author has signed, because a host refuses any other revision without asking the voters.
+/// It names only revisions that the author has signed, because a host refuses any other revision
+/// without asking the voters.
 fn forge(lie: RolloutLie, placement: &AssignedPlacement) -> Option<Assignment> {
     let mut assignment = *placement.rollout.as_deref()?;
     match lie {

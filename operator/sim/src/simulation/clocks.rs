@@ -1,4 +1,5 @@
-//! A leader whose clock is a year ahead lets no attestation expire. Once all clocks are ahead, the attestation does expire.
+//! A leader whose clock is a year ahead lets no attestation expire. Once all clocks are ahead, the
+//! attestation does expire.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -55,7 +56,8 @@ impl Simulation<'_> {
         self.step_until("the attestation expires", |run| !has_label(run))
     }
 
-    /// Has all members vote for an issuer, and hand in its attestation. Returns the attested member.
+    /// Has all members vote for an issuer, and hand in its attestation. Returns the attested
+    /// member.
     fn attest_the_founder(&mut self) -> Result<MemberName, String> {
         let state = self.newest_state().ok_or("no replica runs")?;
         let federation = state.federation.ok_or("nothing is founded")?;

@@ -10,13 +10,16 @@ use crate::{
     rest,
 };
 
-/// For how long the member is slow: several leases, and longer than the limit for the first renewal of a term.
+/// For how long the member is slow: several leases, and longer than the limit for the first renewal
+/// of a term.
 const SLOW_FOR: Duration = Duration::from_secs(15);
 
-/// The time in which the last change of voters is committed, and each member moves to its own voter.
+/// The time in which the last change of voters is committed, and each member moves to its own
+/// voter.
 const SETTLES_FOR: Duration = Duration::from_secs(3);
 
-/// The time in which a member finds the only voter that it can reach, and the leader stops suspecting it.
+/// The time in which a member finds the only voter that it can reach, and the leader stops
+/// suspecting it.
 const MOVES_WITHIN: Duration = Duration::from_secs(20);
 
 /// The latency of a repaired link.
@@ -82,7 +85,8 @@ impl Simulation<'_> {
         self.endure(Vec::new())
     }
 
-    /// Moves the stream of a member without a vote to the voter of `relay`. Such a member would otherwise stay with the founder, which leads.
+    /// Moves the stream of a member without a vote to the voter of `relay`. Such a member would
+    /// otherwise stay with the founder, which leads.
     fn make_relay(&mut self, relay: &Machines) -> Result<(), String> {
         let states = self.scene.states();
         let state = states.values().next().ok_or("no replica runs")?;
@@ -200,7 +204,8 @@ impl Simulation<'_> {
         }
     }
 
-    /// One of three voters rotates its key while the second is cut off. The third then loses its log, so the first two must agree.
+    /// One of three voters rotates its key while the second is cut off. The third then loses its
+    /// log, so the first two must agree.
     fn lose_a_replica_after_a_rotation(&mut self) -> Result<(), String> {
         let states = self.scene.states();
         let state = states.values().next().ok_or("no replica runs")?;

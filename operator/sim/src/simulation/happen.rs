@@ -16,7 +16,9 @@ use crate::{
 /// How long a process that was killed, or ended by itself, is off before it is started again.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The least time for which an operator runs before it is killed or stopped again. The time in which an operator must stop its workloads after its lease allows for one restart, not for several (docs/development/robustness.md).
+/// The least time for which an operator runs before it is killed or stopped again. The time in
+/// which an operator must stop its workloads after its lease allows for one restart, not for
+/// several (docs/development/robustness.md).
 const BETWEEN_KILLS: Duration = Duration::from_secs(10);
 
 impl Simulation<'_> {
@@ -80,7 +82,8 @@ impl Simulation<'_> {
         }
     }
 
-    /// Has `member` retire `key`, as `kubectl hanse rotate-key` does, and waits until the ledger has the next key.
+    /// Has `member` retire `key`, as `kubectl hanse rotate-key` does, and waits until the ledger
+    /// has the next key.
     pub(super) fn rotate_key(&mut self, member: &str, key: PublicKey) -> Result<(), String> {
         self.scene
             .with(|seen| seen.rotates = Some(member.to_owned()));

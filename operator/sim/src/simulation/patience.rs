@@ -1,4 +1,5 @@
-//! A primary that outlasts its lease. It has to run on without a quorum, and no second copy may start beside it.
+//! A primary that outlasts its lease. It has to run on without a quorum, and no second copy may
+//! start beside it.
 
 use std::time::Duration;
 
@@ -56,7 +57,8 @@ impl Simulation<'_> {
         self.endure(planned)
     }
 
-    /// Two of the three voters are off, and the second operators have to keep the primary running. Returns the repairs.
+    /// Two of the three voters are off, and the second operators have to keep the primary running.
+    /// Returns the repairs.
     fn lose_the_quorum(&mut self, host: &str) -> Result<Vec<(Duration, Fault)>, String> {
         let mut voters: Vec<_> = self
             .members
@@ -87,7 +89,8 @@ impl Simulation<'_> {
             .collect())
     }
 
-    /// The second operators of the followers go on promising to `host`, while their first operators have the quorum, and replace it.
+    /// The second operators of the followers go on promising to `host`, while their first operators
+    /// have the quorum, and replace it.
     fn split_the_followers(&self, host: &str) -> Vec<(Duration, Fault)> {
         let from = self.sim.elapsed();
         let until = from + self.faults.millis(15_000, 30_000);

@@ -88,7 +88,8 @@ impl Simulation<'_> {
         self.check_secrecy()
     }
 
-    /// Notes the first versions of the targets, has the editor sign their second versions, and retires the editor's key.
+    /// Notes the first versions of the targets, has the editor sign their second versions, and
+    /// retires the editor's key.
     fn edit_and_rotate(&mut self) -> Result<(), String> {
         self.step_until("the targets are placed", |run| {
             run.placed_targets().len() == targets::NAMES.len()
@@ -131,7 +132,8 @@ impl Simulation<'_> {
             .collect()
     }
 
-    /// The UIDs of the claims of the second versions: the site runs in both clusters of its owner, the `Single` in one.
+    /// The UIDs of the claims of the second versions: the site runs in both clusters of its owner,
+    /// the `Single` in one.
     fn later_claims(&self) -> Vec<Value> {
         let mut uids = Vec::new();
         for host in [HOSTS[0], EDITOR] {
@@ -269,7 +271,8 @@ impl Simulation<'_> {
         })
     }
 
-    /// The value is in no replica and in no cluster of the hostile owner, and that owner has no key.
+    /// The value is in no replica and in no cluster of the hostile owner, and that owner has no
+    /// key.
     fn check_secrecy(&self) -> Result<(), String> {
         let state = self.honest_state().ok_or("no replica runs")?;
         let sealed = state

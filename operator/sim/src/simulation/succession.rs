@@ -6,8 +6,8 @@ use super::{RESTS_WITHIN, Simulation};
 use crate::{faults::Fault, rest};
 
 impl Simulation<'_> {
-    /// All clusters of a majority of the voters lose power. Their owners' federation goes on, and they return one by one: a majority that
-    /// returned at once would go on too (docs/adr/0026).
+    /// All clusters of a majority of the voters lose power. Their owners' federation goes on, and
+    /// they return one by one: a majority that returned at once would go on too (docs/adr/0026).
     pub(super) fn lose_most_voters(&mut self) -> Result<(), String> {
         let mut left = self.voters();
         if left.len() < 3 {

@@ -45,7 +45,8 @@ impl Volume {
         self.dataset.is_some() && !(self.is_replaced && self.store.knows_data)
     }
 
-    /// Lets a primary's mover check it. Returns whether the mover began a new dataset, whose id is `now_ms`.
+    /// Lets a primary's mover check it. Returns whether the mover began a new dataset, whose id is
+    /// `now_ms`.
     pub(super) fn take_over(&mut self, orders: &Orders, now_ms: u64) -> bool {
         let may_adopt = orders.adopt.is_some() && orders.adopt != self.store.adopted;
         let is_first = !self.store.knows_data && !orders.expects_data;
@@ -62,7 +63,8 @@ impl Volume {
         begins
     }
 
-    /// Takes a copy if that continues its own data, or if the owner gave its data up. Returns the writes that it overwrote.
+    /// Takes a copy if that continues its own data, or if the owner gave its data up. Returns the
+    /// writes that it overwrote.
     pub(super) fn receive(
         &mut self,
         dataset: Option<u64>,

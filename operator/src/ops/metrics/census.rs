@@ -36,7 +36,8 @@ pub struct Census {
     pub placements: PlacementCounts,
     /// Workloads of this member's owner with fewer placements than they need.
     pub unplaced: u64,
-    /// Workloads of this member's owner with a living host that is not ready, or without such a host.
+    /// Workloads of this member's owner with a living host that is not ready, or without such a
+    /// host.
     pub unready: u64,
 }
 
@@ -314,7 +315,8 @@ impl PlacementCounts {
     }
 }
 
-/// Converts a count or an index. Both stay far below the bound; a larger one would show as the largest number.
+/// Converts a count or an index. Both stay far below the bound; a larger one would show as the
+/// largest number.
 fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,5 @@
-//! The lag of each copy of this owner's data and the last rehearsals, from the slice at each scrape. The labels name workloads with `spec.data` and members.
+//! The lag of each copy of this owner's data and the last rehearsals, from the slice at each
+//! scrape. The labels name workloads with `spec.data` and members.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The rollouts of this owner, from the slice at each scrape. The labels name workloads with `spec.rollout` and their hosts.
+//! The rollouts of this owner, from the slice at each scrape. The labels name workloads with
+//! `spec.rollout` and their hosts.
 
 use std::sync::Arc;
 

@@ -38,7 +38,8 @@ fn samples(registry: &Registry, family: &str) -> Vec<String> {
     text.lines().filter(mine).map(str::to_owned).collect()
 }
 
-/// The name of a label, with its value. The value of `version` is left out, because it changes with every release.
+/// The name of a label, with its value. The value of `version` is left out, because it changes with
+/// every release.
 fn label_text(label: &prometheus::proto::LabelPair) -> String {
     match label.name() {
         "version" => "version".to_owned(),

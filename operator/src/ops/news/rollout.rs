@@ -1,4 +1,5 @@
-//! The Events of a rollout: a stage opens, the rollout waits or halts, or its revision becomes stable. Pure.
+//! The Events of a rollout: a stage opens, the rollout waits or halts, or its revision becomes
+//! stable. Pure.
 
 use hanse_core::{id::WorkloadKey, rollout::Progress, slice::OwnedWorkload};
 use hanse_crds::{RolloutPhase, RolloutStatus};

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 pub struct Catalog {
     pub(super) zones: Zones,
     pub(super) directory: Directory,
-    /// The listed names for which this server has had an address. Any other name may only lack the first report of its hosts.
+    /// The listed names for which this server has had an address. Any other name may only lack the
+    /// first report of its hosts.
     pub(super) addressed: OrdSet<String>,
     /// The pending ACME challenges of each workload that has any.
     pub(super) challenges: OrdMap<WorkloadKey, Challenges>,

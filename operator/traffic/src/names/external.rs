@@ -1,4 +1,5 @@
-//! Writes one `DNSEndpoint` for each external zone into the operator's namespace, for the `crd` source of external-dns.
+//! Writes one `DNSEndpoint` for each external zone into the operator's namespace, for the `crd`
+//! source of external-dns.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -188,7 +189,8 @@ async fn write(
     bounded(api.patch(zone, &applying(), &Patch::Apply(object))).await
 }
 
-/// Keeps the settings for the DNS provider that an administrator has given to the stored records of a name.
+/// Keeps the settings for the DNS provider that an administrator has given to the stored records of
+/// a name.
 fn keep_provider_settings(records: &mut [Value], stored: &[Value]) {
     for field in ["providerSpecific", "setIdentifier"] {
         let by_name: BTreeMap<_, _> = stored

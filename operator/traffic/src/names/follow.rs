@@ -1,4 +1,5 @@
-//! Keeps the catalog up to date with the slice and the probes. The cost of a round depends only on the rows that have changed.
+//! Keeps the catalog up to date with the slice and the probes. The cost of a round depends only on
+//! the rows that have changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

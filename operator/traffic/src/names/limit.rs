@@ -1,4 +1,5 @@
-//! Limits the UDP answers to each network, so that forged source addresses cannot turn the name server on a victim.
+//! Limits the UDP answers to each network, so that forged source addresses cannot turn the name
+//! server on a victim.
 
 use std::{
     hash::{BuildHasher as _, RandomState},

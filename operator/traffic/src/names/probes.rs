@@ -53,7 +53,8 @@ impl Target {
         let Some(path) = &self.probe.path else {
             return TcpStream::connect(socket).await.is_ok();
         };
-        // A port speaks one of the two schemes, and answers the other scheme with an error or with status 400.
+        // A port speaks one of the two schemes, and answers the other scheme with an error or with
+        // status 400.
         let schemes = if self.probe.port == 443 {
             ["https", "http"]
         } else {
@@ -116,7 +117,8 @@ impl<'a> Probes<'a> {
         let mut failures = self.failures.lock();
         let before = failures.remove(key).unwrap_or_default();
         let Some(row) = row else { return };
-        // A request goes to the route's host name, which must not be an IP address of the tenant's choice.
+        // A request goes to the route's host name, which must not be an IP address of the tenant's
+        // choice.
         let routes = row.claim.routes.iter().filter(|route| {
             route.probe.is_some() && self.settings.dns.zones.serve(&key.owner, &route.host)
         });
@@ -147,7 +149,8 @@ impl<'a> Probes<'a> {
             || is_public(address) && !is_in(&self.settings.isolation.cluster_networks)
     }
 
-    /// An address that is not probed, as IPv6 is in a cluster without it, fails only if all probed addresses of its host fail.
+    /// An address that is not probed, as IPv6 is in a cluster without it, fails only if all probed
+    /// addresses of its host fail.
     pub(super) fn passes(
         &self,
         key: &WorkloadKey,
@@ -255,7 +258,8 @@ mod tests {
 
     use super::*;
 
-    /// Answers 200 for the server name `shop.example`, and 404 for other names, as an ingress controller does.
+    /// Answers 200 for the server name `shop.example`, and 404 for other names, as an ingress
+    /// controller does.
     async fn serve_https(listener: TcpListener) {
         let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());

@@ -1,4 +1,5 @@
-//! The encoded replies of the last moment. A frequent query is answered from here, without parsing or encoding a message.
+//! The encoded replies of the last moment. A frequent query is answered from here, without parsing
+//! or encoding a message.
 
 use std::{
     hash::{BuildHasher as _, RandomState},

@@ -23,7 +23,8 @@ const NS_TTL: u32 = 300;
 /// The longest chain of aliases in one answer.
 const MAX_ALIASES: usize = 4;
 
-/// The most TXT values in one answer. So many stay below the 4,096 bytes that a certificate authority accepts.
+/// The most TXT values in one answer. So many stay below the 4,096 bytes that a certificate
+/// authority accepts.
 const MAX_CHALLENGES: usize = 64;
 
 /// The inputs of a reply.
@@ -34,7 +35,8 @@ pub(super) struct Responder<'a> {
 }
 
 impl Responder<'_> {
-    /// The reply, and the size that its client takes over UDP. `None` for a packet that is no query.
+    /// The reply, and the size that its client takes over UDP. `None` for a packet that is no
+    /// query.
     pub(super) fn reply(&self, packet: &[u8]) -> Option<(Message, usize)> {
         let header = Header::from_bytes(packet)
             .ok()
@@ -87,7 +89,8 @@ impl Responder<'_> {
         Some((reply, size.into()))
     }
 
-    /// `None` if this server does not know the answer, so that the resolver is to ask the next server.
+    /// `None` if this server does not know the answer, so that the resolver is to ask the next
+    /// server.
     fn answer(&self, query: &Query, reply: &mut Message) -> Option<ResponseCode> {
         let (name, asked) = (text_of(&query.name), query.query_type);
         let is_offered = query.query_class == DNSClass::IN
@@ -172,8 +175,9 @@ impl Responder<'_> {
         Some(code)
     }
 
-    /// A name that has lost its addresses, as in a move, gets an empty answer. After SERVFAIL from the other name servers, a resolver would
-    /// wait half a minute for the name server of a lost member, and miss the address of the new host.
+    /// A name that has lost its addresses, as in a move, gets an empty answer. After SERVFAIL from
+    /// the other name servers, a resolver would wait half a minute for the name server of a lost
+    /// member, and miss the address of the new host.
     fn knows_addresses(&self, entry: &Entry) -> bool {
         if entry.endpoints.is_empty() {
             return self.holds_lease && self.catalog.addressed.contains(&entry.route.host);
@@ -181,7 +185,8 @@ impl Responder<'_> {
         self.holds_lease || !entry.needs_lease
     }
 
-    /// The records that a pending ACME challenge gives `name`; `None` if no challenge concerns the query.
+    /// The records that a pending ACME challenge gives `name`; `None` if no challenge concerns the
+    /// query.
     fn for_acme(&self, name: &str, asked: RecordType, listing: &Listing<'_>) -> Option<Vec<RData>> {
         if let Some(host) = name.strip_prefix("_acme-challenge.") {
             let values = self.catalog.challenges_for(host);
@@ -194,7 +199,8 @@ impl Responder<'_> {
                 values.filter_map(|value| TXT::try_new(std::iter::once(value.as_bytes())).ok());
             return Some(texts.map(RData::TXT).collect());
         }
-        // This record hides the CAA records of the parent zone, so only a name that needs it gets it.
+        // This record hides the CAA records of the parent zone, so only a name that needs it gets
+        // it.
         let forbids_wildcard = asked == RecordType::CAA
             && self.catalog.challenges_for(name).is_some()
             && self.catalog.directory.forbids_wildcard_certificate(name);
@@ -217,8 +223,8 @@ impl Responder<'_> {
     }
 }
 
-/// Whether an OPT record follows the only question. A FORMERR without that record would tell the client that this server has no EDNS
-/// (RFC 6891, section 7).
+/// Whether an OPT record follows the only question. A FORMERR without that record would tell the
+/// client that this server has no EDNS (RFC 6891, section 7).
 fn begins_opt_record(packet: &[u8]) -> Option<bool> {
     let mut decoder = BinDecoder::new(packet);
     let counts = Header::read(&mut decoder).ok()?.counts;
@@ -232,7 +238,8 @@ fn absolute(name: &str) -> Option<Name> {
     Name::from_labels(name.split('.').map(str::as_bytes)).ok()
 }
 
-/// `name` in lower case, without the final dot. A dot inside a label is replaced, so that it separates nothing.
+/// `name` in lower case, without the final dot. A dot inside a label is replaced, so that it
+/// separates nothing.
 fn text_of(name: &Name) -> String {
     let mut text = String::with_capacity(name.len());
     for label in name {

@@ -1,4 +1,5 @@
-//! The sockets of the name server. They have one thread with a runtime of its own, so that no flood delays a heartbeat.
+//! The sockets of the name server. They have one thread with a runtime of its own, so that no flood
+//! delays a heartbeat.
 
 use std::{collections::VecDeque, io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
@@ -158,7 +159,8 @@ impl NameServer {
         Some((bytes, self.counter(result_of(&reply))))
     }
 
-    /// At the limit, the oldest connection makes room, so that idle or busy connections cannot lock other clients out.
+    /// At the limit, the oldest connection makes room, so that idle or busy connections cannot lock
+    /// other clients out.
     async fn serve_tcp(&self, listener: TcpListener) {
         let (mut open, mut closers) = (FuturesUnordered::new(), VecDeque::new());
         loop {

@@ -1,4 +1,5 @@
-//! Checks a row from the leader. The leader is trusted to say which hosts are alive, but not to supply a name or an address. Pure.
+//! Checks a row from the leader. The leader is trusted to say which hosts are alive, but not to
+//! supply a name or an address. Pure.
 
 use hanse_core::{
     id::{FederationId, WorkloadKey},
@@ -16,7 +17,8 @@ pub(super) struct Check<'a> {
 }
 
 impl Check<'_> {
-    /// The believed part of `told`. A part that is not proven, or not reported, keeps its value of `before`.
+    /// The believed part of `told`. A part that is not proven, or not reported, keeps its value of
+    /// `before`.
     pub(super) fn believe(&mut self, told: &Routed, before: Option<&Routed>) -> Option<Routed> {
         let mut row = told.clone();
         for (name, host) in &mut row.hosts {
@@ -28,7 +30,8 @@ impl Check<'_> {
             let last = known.and_then(|it| it.endpoints.clone());
             let is_proven = host.endpoints == last
                 || host.endpoints.as_ref().is_some_and(|signed| {
-                    // A certificate outlives a placement, so each new challenge needs a new proof that its host may still host.
+                    // A certificate outlives a placement, so each new challenge needs a new proof
+                    // that its host may still host.
                     let is_known_key = last.as_ref().is_some_and(|last| {
                         let challenges = signed.challenges();
                         last.key == signed.key

@@ -22,8 +22,9 @@ use tracing::warn;
 
 const PROPOSE_AGAIN: Duration = Duration::from_secs(5);
 
-/// Proposes this member's zones whenever the ledger has other zones. An external zone waits for the CRD of external-dns, so that no
-/// workload is `Routed` while its records cannot be written. Ends only with the uplink.
+/// Proposes this member's zones whenever the ledger has other zones. An external zone waits for the
+/// CRD of external-dns, so that no workload is `Routed` while its records cannot be written. Ends
+/// only with the uplink.
 pub async fn publish_zones(uplink: &Uplink, cluster: &Cluster, zones: &Zones) {
     if zones.0.values().any(|zone| zone.external) {
         let mut served = zones.clone();
@@ -44,7 +45,8 @@ pub async fn publish_zones(uplink: &Uplink, cluster: &Cluster, zones: &Zones) {
     keep_published(uplink, &cluster.member, zones).await;
 }
 
-/// Only a certain answer counts as a missing CRD, so that an outage of the API server withdraws no zone.
+/// Only a certain answer counts as a missing CRD, so that an outage of the API server withdraws no
+/// zone.
 async fn has_dns_endpoints(cluster: &Cluster) -> bool {
     let definitions = Api::<CustomResourceDefinition>::all(cluster.client.clone());
     !matches!(

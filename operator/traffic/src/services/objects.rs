@@ -32,7 +32,8 @@ pub(super) fn leads_to_gateway(slice: &EndpointSlice) -> bool {
     label(slice, MANAGED_BY_LABEL) == Some(MANAGER)
 }
 
-/// Whether a workload's Service can become a stand-in as it is, instead of being deleted and created again.
+/// Whether a workload's Service can become a stand-in as it is, instead of being deleted and
+/// created again.
 pub(super) fn can_stand_in(service: &Service) -> bool {
     let manifest = serde_json::to_value(service)
         .ok()
@@ -44,8 +45,8 @@ pub(super) fn can_stand_in(service: &Service) -> bool {
         && service.spec.as_ref().and_then(|it| it.type_.as_deref()) == Some("ClusterIP")
 }
 
-/// The Service that stands in for a Service of a workload that runs elsewhere. It keeps the selector, so that nothing but its labels changes
-/// when the workload comes or goes.
+/// The Service that stands in for a Service of a workload that runs elsewhere. It keeps the
+/// selector, so that nothing but its labels changes when the workload comes or goes.
 pub(super) fn stand_in(name: &str, service: &SharedService) -> Value {
     let labels = json!({
         names::STAND_IN_LABEL: names::TRUE,
@@ -75,7 +76,8 @@ pub(super) fn slice_name(service: &str) -> String {
     format!("{service}.hanse-gateway")
 }
 
-/// The `EndpointSlice` that leads from a Service to the gateway pods. With `externalTrafficPolicy: Local`, only their nodes take callers.
+/// The `EndpointSlice` that leads from a Service to the gateway pods. With
+/// `externalTrafficPolicy: Local`, only their nodes take callers.
 pub(super) fn gateway_slice(
     name: &str,
     table: &Table,
@@ -90,7 +92,8 @@ pub(super) fn gateway_slice(
     endpoint_slice(name, table, ports, "nodeName", &endpoints)
 }
 
-/// The `EndpointSlice` that leads from a headless Service to its proxies. `proxy_ip` looks up a proxy's cluster IP by the proxy's name.
+/// The `EndpointSlice` that leads from a headless Service to its proxies. `proxy_ip` looks up a
+/// proxy's cluster IP by the proxy's name.
 pub(super) fn headless_slice(
     name: &str,
     table: &Table,
@@ -173,7 +176,8 @@ pub(super) fn has_outside_callers(service: &Service) -> bool {
     })
 }
 
-/// Whether a pod is terminating and still serves. kube-proxy uses such pods while a Service has no ready endpoint.
+/// Whether a pod is terminating and still serves. kube-proxy uses such pods while a Service has no
+/// ready endpoint.
 pub(super) fn has_terminating_pod(slice: &EndpointSlice) -> bool {
     let mut conditions = slice
         .endpoints
@@ -183,7 +187,8 @@ pub(super) fn has_terminating_pod(slice: &EndpointSlice) -> bool {
         .any(|conditions| conditions.serving == Some(true) && conditions.terminating == Some(true))
 }
 
-/// The ready endpoints of a port, or only the endpoint `hostname`. Only the tenant's `pods` count, so that no `EndpointSlice` can aim the gateway at another address.
+/// The ready endpoints of a port, or only the endpoint `hostname`. Only the tenant's `pods` count,
+/// so that no `EndpointSlice` can aim the gateway at another address.
 pub(super) fn backends(
     slices: &[&EndpointSlice],
     port: &str,

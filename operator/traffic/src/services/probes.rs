@@ -1,4 +1,5 @@
-//! Calls the gateways on which this member's pods depend. A workload whose Service is out of reach is not ready here.
+//! Calls the gateways on which this member's pods depend. A workload whose Service is out of reach
+//! is not ready here.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,7 +24,8 @@ const PROBE_EVERY: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBES_AT_ONCE: usize = 16;
 
-/// Ends only in a simulator. A fault counts when two probes in a row find it, because a new host learns its callers a moment later.
+/// Ends only in a simulator. A fault counts when two probes in a row find it, because a new host
+/// learns its callers a moment later.
 pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, watches: &Watches) {
     if matches!(cluster.pods, PodAccess::Simulated(_)) {
         return;
@@ -96,7 +98,8 @@ async fn probe(
         Err(elapsed) => elapsed.into(),
     };
     let address = gateway.address.as_deref().unwrap_or_default();
-    // Not in the report: a guest could publish private addresses of this cluster, and read their errors.
+    // Not in the report: a guest could publish private addresses of this cluster, and read their
+    // errors.
     warn!(%host, address, %tenant, %error, "a gateway is unreachable");
     Some(format!(
         "the gateway of {host} at {address} cannot be called; check its chart value `gateway.address` and the firewalls"

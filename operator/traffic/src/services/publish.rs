@@ -33,10 +33,12 @@ use super::{SEEDS_KEY, objects::slice_selector, watches::Watches};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// The time without a ready pod after which the gateway is withdrawn and the planner gathers replicas. A pod restarts faster.
+/// The time without a ready pod after which the gateway is withdrawn and the planner gathers
+/// replicas. A pod restarts faster.
 const WITHDRAW_AFTER: Duration = Duration::from_secs(30);
 
-/// The pause after a rejected command, and between writes of the key while no pod is ready: its Secret may have been replaced.
+/// The pause after a rejected command, and between writes of the key while no pod is ready: its
+/// Secret may have been replaced.
 const TRY_AGAIN: Duration = Duration::from_secs(5);
 
 /// Never ends.

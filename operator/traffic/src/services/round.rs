@@ -1,4 +1,5 @@
-//! One round brings the table, the stand-in Services and the `EndpointSlice`s of one namespace up to date.
+//! One round brings the table, the stand-in Services and the `EndpointSlice`s of one namespace up
+//! to date.
 
 mod callers;
 mod stand_ins;
@@ -51,7 +52,8 @@ const ROUNDS: usize = 8;
 /// Changes of objects within this time cause one round.
 const PACE: Duration = Duration::from_millis(20);
 
-/// The pause after a round, for each port of its namespace: a round reads all objects there, and must not crowd out other tasks.
+/// The pause after a round, for each port of its namespace: a round reads all objects there, and
+/// must not crowd out other tasks.
 const REST_PER_PORT: Duration = Duration::from_millis(1);
 
 pub(super) struct Rounds<'a> {
@@ -62,7 +64,8 @@ pub(super) struct Rounds<'a> {
     watches: &'a Watches,
     views: &'a Views<'a>,
     ports: Mutex<ListenPorts>,
-    /// The last cluster IP of each Service, by namespace. A stand-in asks for it, because pods have it in their DNS caches.
+    /// The last cluster IP of each Service, by namespace. A stand-in asks for it, because pods have
+    /// it in their DNS caches.
     cluster_ips: Mutex<BTreeMap<String, BTreeMap<String, String>>>,
     dependents: Mutex<callers::Dependents>,
     /// Signals that a further table needs the list of pods.
@@ -150,7 +153,8 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    /// The table is written first and deleted last, so each namespace with objects of the gateway has a table.
+    /// The table is written first and deleted last, so each namespace with objects of the gateway
+    /// has a table.
     async fn round(&self, namespace: &str) -> Result<(), CallError> {
         if namespace == ALL {
             self.agenda.mark_all(self.watches.served_namespaces());
@@ -201,7 +205,8 @@ impl<'a> Rounds<'a> {
         result
     }
 
-    /// Refuses a namespace that Hanse has made for another owner, and a namespace of the host that no grant gives to this guest.
+    /// Refuses a namespace that Hanse has made for another owner, and a namespace of the host that
+    /// no grant gives to this guest.
     async fn check_namespace(&self, namespace: &str, view: &View) -> Result<(), CallError> {
         let found =
             bounded(Api::<Namespace>::all(self.cluster.client.clone()).get(namespace)).await?;
@@ -216,7 +221,8 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    /// The table, and the Services with local pods that serve although the table leaves them out: these pods failed a gate, or terminate.
+    /// The table, and the Services with local pods that serve although the table leaves them out:
+    /// these pods failed a gate, or terminate.
     fn table(
         &self,
         namespace: &str,
@@ -246,7 +252,8 @@ impl<'a> Rounds<'a> {
             // Pods that failed a gate are still better than no pods.
             let is_withdrawn = !service.hosts.is_empty()
                 && self.cluster.withdrawn.borrow().contains(&service.workload);
-            // The gateway hides the address of a caller from outside. The terminating pod of a `Single` must not keep callers from its successor.
+            // The gateway hides the address of a caller from outside. The terminating pod of a
+            // `Single` must not keep callers from its successor.
             let live = self
                 .watches
                 .services

@@ -1,4 +1,5 @@
-//! The leader's rows about gateways and Services, once most voters have certified them. The leader is trusted only to say which members are silent.
+//! The leader's rows about gateways and Services, once most voters have certified them. The leader
+//! is trusted only to say which members are silent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +27,8 @@ use tokio::time::{Instant, sleep};
 /// The time between two looks at the former hosts.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// How long a former host stays admitted, so that its pods can finish their requests: a usual TTL and grace period.
+/// How long a former host stays admitted, so that its pods can finish their requests: a usual TTL
+/// and grace period.
 const DEPARTURE: Duration = Duration::from_mins(1);
 
 /// The facts for one namespace of this cluster.
@@ -93,7 +95,8 @@ impl<'a> Views<'a> {
             return Known::Unused;
         }
         let rows = self.rows.lock();
-        // A member whose lease is lost, or whose gateway restarts, gets no rows, and its pods still need their Services.
+        // A member whose lease is lost, or whose gateway restarts, gets no rows, and its pods still
+        // need their Services.
         let Some(slice) = rows
             .told
             .as_ref()
@@ -181,7 +184,8 @@ impl<'a> Views<'a> {
         agenda.mark_all(moved.filter_map(|key| self.namespace_of(&Tenant::of(key), grants)));
         if std::mem::take(&mut due.namespaces) {
             let mut tenants: Vec<_> = slice.peers.keys().collect();
-            // If a grant puts a guest into a namespace that this owner's workloads use too, the owner keeps it.
+            // If a grant puts a guest into a namespace that this owner's workloads use too, the
+            // owner keeps it.
             tenants.sort_by_key(|it| it.owner == self.cluster.owner);
             rows.tenants = tenants
                 .into_iter()
@@ -191,7 +195,8 @@ impl<'a> Views<'a> {
         }
     }
 
-    /// Takes over the certified parts of the due rows, and asks for the other certificates. Returns the tenants of the rows.
+    /// Takes over the certified parts of the due rows, and asks for the other certificates. Returns
+    /// the tenants of the rows.
     fn believe(
         &self,
         slice: &Slice,
@@ -212,7 +217,8 @@ impl<'a> Views<'a> {
         tenants
     }
 
-    /// Drops the former hosts whose time is up, or that have lost their lease or their gateway. Returns their tenants.
+    /// Drops the former hosts whose time is up, or that have lost their lease or their gateway.
+    /// Returns their tenants.
     fn expire_departed(&self, slice: &Slice) -> BTreeSet<Tenant> {
         let mut tenants = BTreeSet::new();
         self.rows
@@ -249,7 +255,8 @@ impl Rows {
         Vec::new()
     }
 
-    /// A new or changed peer counts only with a certificate. The first view of a tenant waits for an answer about every peer.
+    /// A new or changed peer counts only with a certificate. The first view of a tenant waits for
+    /// an answer about every peer.
     fn believe_peers(
         &mut self,
         slice: &Slice,
@@ -298,7 +305,8 @@ fn takes_part(slice: &Slice, member: &MemberName) -> bool {
     row.is_some_and(|it| it.lease.is_held() && it.gateway.is_some())
 }
 
-/// On an agenda of namespaces: all namespaces that have objects of the gateway. No namespace has this name.
+/// On an agenda of namespaces: all namespaces that have objects of the gateway. No namespace has
+/// this name.
 pub(super) const ALL: &str = "*";
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,8 +1,13 @@
 //! The leader's record of the last log entry that each voter has acknowledged.
 //!
-//! A volume that was copied or restored from a snapshot holds intact but outdated files. Its voter has forgotten its vote, and entries that a majority relies on it to keep, and nothing on the volume shows that. So with every message, the leader tells each voter the last entry that the voter acknowledged. A voter whose log ends before that entry gives up its replica ([`Unfit::Rewound`](super::unfit::Unfit)).
+//! A volume that was copied or restored from a snapshot holds intact but outdated files. Its voter
+//! has forgotten its vote, and entries that a majority relies on it to keep, and nothing on the
+//! volume shows that. So with every message, the leader tells each voter the last entry that the
+//! voter acknowledged. A voter whose log ends before that entry gives up its replica
+//! ([`Unfit::Rewound`](super::unfit::Unfit)).
 //!
-//! A leader remembers only the acknowledgements of its own term. If the leader changes while the volume is being replaced, this check misses the rollback.
+//! A leader remembers only the acknowledgements of its own term. If the leader changes while the
+//! volume is being replaced, this check misses the rollback.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +17,8 @@ use ring::hmac;
 
 use super::engine::LogId;
 
-/// A voter's own proof that it held `entry` in `term`. Without it a leader could make every voter give up its replica.
+/// A voter's own proof that it held `entry` in `term`. Without it a leader could make every voter
+/// give up its replica.
 #[derive(Clone, Copy)]
 pub(super) struct Receipt {
     pub(super) term: u64,
@@ -33,7 +39,8 @@ impl Acknowledged {
             .filter(|it| it.term == term)
     }
 
-    /// Stores `receipt` unless a later receipt of the same term is stored, because responses may arrive out of order.
+    /// Stores `receipt` unless a later receipt of the same term is stored, because responses may
+    /// arrive out of order.
     pub(super) fn note(&self, voter: NodeId, receipt: Receipt) {
         if self
             .by(voter, receipt.term)
@@ -52,7 +59,8 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// Derives the HMAC key from `first_key`, the member's first key, because every copy of the volume has that key, however old the copy is.
+    /// Derives the HMAC key from `first_key`, the member's first key, because every copy of the
+    /// volume has that key, however old the copy is.
     pub(super) fn new(first_key: &PrivateKey, seat: NodeId) -> Self {
         let secret = [
             &b"hanse/receipt/v1"[..],
@@ -72,7 +80,8 @@ impl Receipts {
         self.tag(term, entry)
     }
 
-    /// Whether an earlier process issued `receipt`. An entry that this process acknowledged is missing only if a leader removed it.
+    /// Whether an earlier process issued `receipt`. An entry that this process acknowledged is
+    /// missing only if a leader removed it.
     pub(super) fn is_of_earlier_process(&self, receipt: Receipt) -> bool {
         Some(receipt.entry) > *self.issued.lock()
             && receipt.tag == self.tag(receipt.term, receipt.entry)

@@ -1,10 +1,13 @@
-//! Saves the ledger as one file, for recovery after all replicas are lost (docs/runbooks/quorum-lost.md).
+//! Saves the ledger as one file, for recovery after all replicas are lost
+//! (docs/runbooks/quorum-lost.md).
 //!
 //! ```text
 //!  open ledger ──► make ──► file ──► Backup::read ──► restore ──► replica of seat 0 ──► succession
 //! ```
 //!
-//! A backup lacks all later decisions, so a replica that is restored from a backup never votes: its seat, [`RESTORED`], belongs to no member. The replica can only start a new ledger by succession, as any other replica can after a majority of the voters is permanently lost.
+//! A backup lacks all later decisions, so a replica that is restored from a backup never votes: its
+//! seat, [`RESTORED`], belongs to no member. The replica can only start a new ledger by succession,
+//! as any other replica can after a majority of the voters is permanently lost.
 
 use std::io;
 
@@ -21,7 +24,8 @@ use super::{
 /// The seat of a replica that was made from a backup. The ledger gives no seat this number.
 pub const RESTORED: NodeId = NodeId(0);
 
-/// Returns a backup of the state at the time of the call, signed by the voters that answer within seconds.
+/// Returns a backup of the state at the time of the call, signed by the voters that answer within
+/// seconds.
 pub async fn make(ledger: &Ledger) -> io::Result<Vec<u8>> {
     let state = ledger.state();
     compare_once(ledger, state.index).await;
@@ -39,7 +43,8 @@ pub fn restore(backup: &Backup, directory: &dyn Directory) -> Result<(), LedgerE
         federation: backup.head.federation,
         node: RESTORED,
         voter: VoterNode::default(),
-        // The backup lacks later elections. Skip their terms, so that no signature from those terms is valid again.
+        // The backup lacks later elections. Skip their terms, so that no signature from those terms
+        // is valid again.
         term: backup.head.term + AHEAD,
         state: &backup.state,
     }

@@ -1,4 +1,5 @@
-//! Collects certificates, the signatures of a majority of the voters: for the leader's election, for the next set of voters, and for members' statements.
+//! Collects certificates, the signatures of a majority of the voters: for the leader's election,
+//! for the next set of voters, and for members' statements.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -30,7 +31,8 @@ impl Ledger {
             .clone()
     }
 
-    /// Returns the mandate: the proof that a majority of the current voters follows this voter in `term`. Below [`Level::TRUST`], the mandate may lack signatures.
+    /// Returns the mandate: the proof that a majority of the current voters follows this voter in
+    /// `term`. Below [`Level::TRUST`], the mandate may lack signatures.
     pub async fn mandate(&self, term: u64) -> Option<Arc<Mandate>> {
         let mut last = self.last_mandate().lock().await;
         let (network, state) = (self.network(), self.state());
@@ -58,7 +60,8 @@ impl Ledger {
         Some(last.insert((voters, mandate.into())).1.clone())
     }
 
-    /// Collects the signatures of a majority of the voters for `statement`, which must be true in this replica.
+    /// Collects the signatures of a majority of the voters for `statement`, which must be true in
+    /// this replica.
     pub async fn certify(&self, statement: Statement, nonce: Digest) -> Option<Certificate> {
         let state = self.state();
         let message = statement.message(&self.federation(), &nonce);
@@ -70,7 +73,8 @@ impl Ledger {
         canvass.of_majority(&state, &message).await
     }
 
-    /// Returns a `Tick` command with this voter's wall clock time, if the clocks of a majority of the voters agree.
+    /// Returns a `Tick` command with this voter's wall clock time, if the clocks of a majority of
+    /// the voters agree.
     #[doc(hidden)]
     pub async fn tick(&self) -> Option<Command> {
         let (state, time_ms) = (self.state(), self.now_ms());
@@ -85,7 +89,8 @@ impl Ledger {
         })
     }
 
-    /// Commits a handover: the voters' signed consent to `nodes` as the next set of voters. The error says why the handover failed.
+    /// Commits a handover: the voters' signed consent to `nodes` as the next set of voters. The
+    /// error says why the handover failed.
     pub(super) async fn hand_over(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let (network, federation) = (self.network(), self.federation());
         let version = network.state.newest();

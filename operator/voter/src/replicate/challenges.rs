@@ -1,6 +1,8 @@
-//! Decides whether a leader accepts the higher term with which a follower, the *challenger*, answers (docs/adr/0047).
+//! Decides whether a leader accepts the higher term with which a follower, the *challenger*,
+//! answers (docs/adr/0047).
 //!
-//! An honest voter has a higher term after a failed election, and then follows no leader of a lower term. But any voter can claim a higher term.
+//! An honest voter has a higher term after a failed election, and then follows no leader of a lower
+//! term. But any voter can claim a higher term.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,13 +10,16 @@ use hanse_core::{election::LEADER_LEASE, id::NodeId, state::State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The minimum interval at which a leader with a majority accepts a higher term from the same challenger.
+/// The minimum interval at which a leader with a majority accepts a higher term from the same
+/// challenger.
 const HEEDED_EVERY: Duration = Duration::from_secs(30);
 
-/// How long the leader ignores the challenger while it runs for re-election: the time for a pre-vote and a vote.
+/// How long the leader ignores the challenger while it runs for re-election: the time for a
+/// pre-vote and a vote.
 const DEFENDS_FOR: Duration = Duration::from_millis(1_500);
 
-/// A leader's record of its followers and challengers. Each map has at most one entry for each seat that this process has led.
+/// A leader's record of its followers and challengers. Each map has at most one entry for each seat
+/// that this process has led.
 #[derive(Debug, Default)]
 pub(super) struct Challenges(Mutex<Record>);
 

@@ -1,4 +1,5 @@
-//! Signs checkpoints of this replica, and keeps the newest checkpoint that a majority of the voters has signed.
+//! Signs checkpoints of this replica, and keeps the newest checkpoint that a majority of the voters
+//! has signed.
 
 use std::sync::Arc;
 
@@ -57,7 +58,8 @@ impl Checkpoints {
         }
     }
 
-    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or `None` if the state after that entry is no longer in memory.
+    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or
+    /// `None` if the state after that entry is no longer in memory.
     pub(super) fn at(&self, state: &SharedState, index: u64) -> Option<(SignedCheckpoint, Tree)> {
         let state = state.after(index)?;
         let tree = blocking(|| self.assignments.lock().of(&state));

@@ -1,8 +1,14 @@
 //! Checks that this replica's state equals the state of the other replicas.
 //!
-//! Replicas apply the same entries by the same rules, so their states are equal unless a disk, the memory or the code has a fault. Once a minute, each voter asks the other voters for the fingerprint of their state after the same entry ([`hanse_core::fingerprint`]). If a majority agrees on a different fingerprint, the voter gives up its replica. Each voter makes this check itself, so a lying leader cannot take a replica away.
+//! Replicas apply the same entries by the same rules, so their states are equal unless a disk, the
+//! memory or the code has a fault. Once a minute, each voter asks the other voters for the
+//! fingerprint of their state after the same entry ([`hanse_core::fingerprint`]). If a majority
+//! agrees on a different fingerprint, the voter gives up its replica. Each voter makes this check
+//! itself, so a lying leader cannot take a replica away.
 //!
-//! Only voters of the same version are compared, because another build may serialize the same state differently. Each answer also has the voter's signature of its checkpoint ([`hanse_core::checkpoint`]), which is the same in all versions.
+//! Only voters of the same version are compared, because another build may serialize the same state
+//! differently. Each answer also has the voter's signature of its checkpoint
+//! ([`hanse_core::checkpoint`]), which is the same in all versions.
 
 use std::time::Duration;
 
@@ -47,11 +53,12 @@ pub async fn keep_comparing(ledger: Ledger, every: Duration) -> Result<(), Unfit
     }
 }
 
-/// The number of first members that get a new checkpoint when they join. Later members wait for the next regular checkpoint, and use the checkpoint in their invitation.
+/// The number of first members that get a new checkpoint when they join. Later members wait for the
+/// next regular checkpoint, and use the checkpoint in their invitation.
 const FIRST_MEMBERS: usize = 16;
 
-/// Collects a checkpoint at once when the voters change: members check every certificate against the voters of their last checkpoint.
-/// Returns when the ledger is closed.
+/// Collects a checkpoint at once when the voters change: members check every certificate against
+/// the voters of their last checkpoint. Returns when the ledger is closed.
 pub async fn keep_voters_proven(ledger: Ledger) {
     let (mut applied, mut failures) = (ledger.applied(), 0);
     let mut proven_members = 0;
@@ -78,7 +85,9 @@ pub async fn keep_voters_proven(ledger: Ledger) {
     }
 }
 
-/// Compares this replica's state after the entry at `index` with all other voters, and publishes the checkpoint at that entry if a majority signs it. Returns `None` if no voter answered, or if the state after that entry is no longer in memory.
+/// Compares this replica's state after the entry at `index` with all other voters, and publishes
+/// the checkpoint at that entry if a majority signs it. Returns `None` if no voter answered, or if
+/// the state after that entry is no longer in memory.
 pub(super) async fn compare_once(ledger: &Ledger, index: u64) -> Option<Comparison> {
     let state = ledger.network().state.after(index)?;
     let own = ledger.fingerprint(index)?;
@@ -98,7 +107,8 @@ pub(super) async fn compare_once(ledger: &Ledger, index: u64) -> Option<Comparis
 
 /// Whether all voters answer within a second, and their builds know `level`.
 ///
-/// The ledger records the level that a member's active operator reports. If a member has two operators, the operator that votes may have an older build.
+/// The ledger records the level that a member's active operator reports. If a member has two
+/// operators, the operator that votes may have an older build.
 pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
     let index = *ledger.applied().borrow();
     let asked = timeout(Duration::from_secs(1), ask_others(ledger, index));
@@ -107,7 +117,8 @@ pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
     })
 }
 
-/// Asks all other voters for their fingerprint, checkpoint signature and level after the entry at `index`. Returns the number of voters, and each answer with its sender.
+/// Asks all other voters for their fingerprint, checkpoint signature and level after the entry at
+/// `index`. Returns the number of voters, and each answer with its sender.
 pub(super) async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>) {
     let voters = {
         let metrics = ledger.raft().server_metrics();

@@ -1,6 +1,9 @@
-//! Replaces a leader that is still reachable but renews leases too late, and protects a healthy leader from being replaced (docs/adr/0047).
+//! Replaces a leader that is still reachable but renews leases too late, and protects a healthy
+//! leader from being replaced (docs/adr/0047).
 //!
-//! While the engine hears from its leader, it refuses every candidate, unless the vote request is flagged as a leadership transfer. This voter sets that flag itself, and ignores the flag that a candidate sends.
+//! While the engine hears from its leader, it refuses every candidate, unless the vote request is
+//! flagged as a leadership transfer. This voter sets that flag itself, and ignores the flag that a
+//! candidate sends.
 
 use std::{sync::Arc, time::Duration};
 
@@ -56,7 +59,8 @@ impl Default for Deposition {
 }
 
 impl Deposition {
-    /// Reads or changes the record of renewals. `action` also gets the present time on the clock of that record.
+    /// Reads or changes the record of renewals. `action` also gets the present time on the clock of
+    /// that record.
     pub(super) fn renewals<T>(&self, action: impl FnOnce(&mut Renewals, Duration) -> T) -> T {
         action(&mut self.opinion.lock().renewals, self.started.elapsed())
     }
@@ -87,14 +91,16 @@ impl Deposition {
         if has_led && opinion.renewals.has_withdrawn(term, now) {
             return Stance::Opposed;
         }
-        // A leader that a single voter has challenged runs for re-election, and keeps the votes of the followers that have no complaint.
+        // A leader that a single voter has challenged runs for re-election, and keeps the votes of
+        // the followers that have no complaint.
         if leader == *own && has_led != opinion.renewals.complains(term, now) {
             return Stance::Open;
         }
         Stance::Neutral
     }
 
-    /// Asks the other voters to replace the leader whenever it is late. Returns when the engine is gone.
+    /// Asks the other voters to replace the leader whenever it is late. Returns when the engine is
+    /// gone.
     pub(super) async fn keep(self, network: Network, engine: impl Fn() -> Option<Raft>) {
         loop {
             let planned = self.renewals(|renewals, now| {
@@ -110,7 +116,8 @@ impl Deposition {
         }
     }
 
-    /// Whether this voter, whose vote is `own`, follows a leader that it wants replaced. `planned` is the time for which this check was scheduled.
+    /// Whether this voter, whose vote is `own`, follows a leader that it wants replaced. `planned`
+    /// is the time for which this check was scheduled.
     fn complains(&self, own: &Vote, planned: Duration) -> bool {
         let (mut opinion, now) = (self.opinion.lock(), self.started.elapsed());
         if opinion.leader != Some(*own) {
@@ -129,13 +136,15 @@ impl Deposition {
         opinion.renewals.complains(own.leader_id.term, now)
     }
 
-    /// Starts an election if a majority would replace the leader whose vote is `leader`. The engine itself would not even send a pre-vote.
+    /// Starts an election if a majority would replace the leader whose vote is `leader`. The engine
+    /// itself would not even send a pre-vote.
     async fn stand(&self, network: &Network, raft: &Raft, leader: Vote) -> Option<()> {
         let position =
             |state: &RaftState<TypeConfig>| (*state.vote_ref(), state.log_ids.last().copied());
         let (_, last_log) = raft.with_raft_state(position).await.ok()?;
         let metrics = raft.server_metrics().borrow_watched().clone();
-        // A voter whose own candidacy has failed is in the next term already, and has voted for itself.
+        // A voter whose own candidacy has failed is in the next term already, and has voted for
+        // itself.
         let term = leader.leader_id.term;
         let request = VoteRequest::new(Vote::new(term + 2, metrics.id), last_log);
         let voters = metrics.membership_config.membership();

@@ -1,6 +1,9 @@
-//! Starts an election when the leader has been silent for too long ([`hanse_core::election`]), and sends heartbeats while this voter is the leader.
+//! Starts an election when the leader has been silent for too long ([`hanse_core::election`]), and
+//! sends heartbeats while this voter is the leader.
 //!
-//! The engine's own election timeouts are disabled. They are drawn from a fixed range, and count from the end of the leader's lease, so they are too long for a stable network and too short for a bad network.
+//! The engine's own election timeouts are disabled. They are drawn from a fixed range, and count
+//! from the end of the leader's lease, so they are too long for a stable network and too short for
+//! a bad network.
 
 use std::{sync::Arc, time::Duration};
 
@@ -55,12 +58,16 @@ impl Elections {
         heard.map(|at| self.started + at)
     }
 
-    /// Returns the election timeout: how long the leader may be silent before this voter starts an election.
+    /// Returns the election timeout: how long the leader may be silent before this voter starts an
+    /// election.
     pub(super) fn patience(&self) -> Duration {
         self.silence.lock().patience()
     }
 
-    /// Starts an election whenever it is this voter's turn. `seated` says whether the node was a voter at startup; otherwise it waits until its seat is committed. While `defends` returns true, a leader that stepped down for a challenger starts a new election at once. Returns when the engine is gone.
+    /// Starts an election whenever it is this voter's turn. `seated` says whether the node was a
+    /// voter at startup; otherwise it waits until its seat is committed. While `defends` returns
+    /// true, a leader that stepped down for a challenger starts a new election at once. Returns
+    /// when the engine is gone.
     pub(super) async fn keep(
         self,
         mut seated: bool,
@@ -90,7 +97,8 @@ impl Elections {
             if place_of(&metrics.borrow_watched(), &mut seated, stands_last()) != Some(place) {
                 continue;
             }
-            // The election starts with a pre-vote, so that it does not disturb a leader that other voters still hear.
+            // The election starts with a pre-vote, so that it does not disturb a leader that other
+            // voters still hear.
             if self.is_due(place, due) && raft.trigger().elect(true).await.is_err() {
                 return;
             }
@@ -119,7 +127,8 @@ impl Elections {
     }
 }
 
-/// Returns this voter's position in the leader's line of succession, or `None` while it is the leader or has no vote. `stands_last` is set for a witness, which comes after all other voters.
+/// Returns this voter's position in the leader's line of succession, or `None` while it is the
+/// leader or has no vote. `stands_last` is set for a witness, which comes after all other voters.
 fn place_of(
     metrics: &RaftServerMetrics<TypeConfig>,
     seated: &mut bool,
@@ -137,7 +146,8 @@ fn place_of(
     Some(if stands_last { line + 1 + place } else { place })
 }
 
-/// Triggers the engine's heartbeats until the engine is gone. The engine sends heartbeats only while it is the leader.
+/// Triggers the engine's heartbeats until the engine is gone. The engine sends heartbeats only
+/// while it is the leader.
 pub(super) async fn beat(engine: impl Fn() -> Option<Raft>) {
     while let Some(raft) = engine() {
         if raft.trigger().heartbeat().await.is_err() {

@@ -1,5 +1,6 @@
-//! The format of the log on disk: one byte for the version, then a message of `raft.proto`. hanse-core defines the format of the state.
-//! The consensus engine's types are never written to disk, so that an upgraded engine can read existing files.
+//! The format of the log on disk: one byte for the version, then a message of `raft.proto`.
+//! hanse-core defines the format of the state. The consensus engine's types are never written to
+//! disk, so that an upgraded engine can read existing files.
 
 use hanse_operator_member::peer::proto::raft as proto;
 
@@ -57,7 +58,8 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Result<Entry, DecodeError> {
     wire::read_entry(message(bytes)?).map_err(DecodeError::Inconsistent)
 }
 
-/// Encodes a batch of already encoded entries that are written together, with the committed position.
+/// Encodes a batch of already encoded entries that are written together, with the committed
+/// position.
 pub(super) fn encode_batch<'a>(
     committed: Option<&LogId>,
     entries: impl Iterator<Item = &'a [u8]>,

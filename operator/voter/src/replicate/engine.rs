@@ -1,5 +1,5 @@
-//! Type aliases for the consensus engine, and its settings. Only the alias of the engine itself is elsewhere
-//! ([`super::machine::Raft`]), because it is generic over the state machine.
+//! Type aliases for the consensus engine, and its settings. Only the alias of the engine itself is
+//! elsewhere ([`super::machine::Raft`]), because it is generic over the state machine.
 
 use std::{fmt, time::Duration};
 
@@ -40,8 +40,8 @@ pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, bytes::Bytes>;
 
 /// The content of a log entry: a command, and the wall clock of the leader that received it.
 ///
-/// The engine requires serde's traits; nothing on disk or on the network is written with them (see [`super::encoding`]
-/// and [`super::wire`]).
+/// The engine requires serde's traits; nothing on disk or on the network is written with them (see
+/// [`super::encoding`] and [`super::wire`]).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Write {
     /// Milliseconds since 1970.
@@ -64,7 +64,8 @@ impl fmt::Display for Write {
 pub struct VoterNode {
     /// `HOST:PORT`; empty for a founder that has not set its address.
     pub address: String,
-    /// The member's public key as 64 hexadecimal digits. Text, because the engine requires a default value.
+    /// The member's public key as 64 hexadecimal digits. Text, because the engine requires a
+    /// default value.
     pub key: String,
 }
 
@@ -91,8 +92,8 @@ const ANSWERS_WITHIN: Duration = Duration::from_millis(700);
 /// A snapshot is taken after this many entries: replaying them takes well under a second.
 const SNAPSHOT_EVERY_ENTRIES: u64 = 5_000;
 
-/// A follower this many entries behind gets a snapshot. More than [`SNAPSHOT_EVERY_ENTRIES`], so that the leader has
-/// one.
+/// A follower this many entries behind gets a snapshot. More than [`SNAPSHOT_EVERY_ENTRIES`], so
+/// that the leader has one.
 const SNAPSHOT_LAG_ENTRIES: u64 = 10_000;
 
 /// The maximum number of entries in one message. The log store limits their bytes.
@@ -106,9 +107,11 @@ pub(super) fn config() -> Result<Config, openraft::ConfigError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: "hanse".into(),
-        // The engine also uses this interval as the timeout for an answer. `elections` triggers heartbeats more often.
+        // The engine also uses this interval as the timeout for an answer. `elections` triggers
+        // heartbeats more often.
         heartbeat_interval: millis(ANSWERS_WITHIN),
-        // The engine requires a value between `heartbeat_interval` and `election_timeout_max`. It starts no election itself, and uses this value as the timeout for votes.
+        // The engine requires a value between `heartbeat_interval` and `election_timeout_max`. It
+        // starts no election itself, and uses this value as the timeout for votes.
         election_timeout_min: millis((ANSWERS_WITHIN + LEADER_LEASE) / 2),
         // For this long after a message from its leader, a voter votes for no other candidate.
         election_timeout_max: millis(LEADER_LEASE),
@@ -116,11 +119,13 @@ pub(super) fn config() -> Result<Config, openraft::ConfigError> {
         snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY_ENTRIES),
         replication_lag_threshold: SNAPSHOT_LAG_ENTRIES,
         max_payload_entries: APPEND_ENTRIES,
-        // A voter that was partitioned asks for a pre-vote first, so that it does not disturb a working leader.
+        // A voter that was partitioned asks for a pre-vote first, so that it does not disturb a
+        // working leader.
         enable_pre_vote: Some(true),
         // The module `elections` starts the elections.
         enable_elect: false,
-        // A leader that restarts has lost its decisions and its followers' leases: it starts a new term.
+        // A leader that restarts has lost its decisions and its followers' leases: it starts a new
+        // term.
         enable_leader_restore: Some(false),
         ..Config::default()
     }

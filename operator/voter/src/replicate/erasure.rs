@@ -1,4 +1,5 @@
-//! Erases the log entries and snapshots that held Secret values in plaintext, once the workloads are sealed (encrypted) or deleted.
+//! Erases the log entries and snapshots that held Secret values in plaintext, once the workloads
+//! are sealed (encrypted) or deleted.
 
 use std::time::Duration;
 
@@ -7,14 +8,17 @@ use tracing::{info, warn};
 
 use super::{compaction::cut, comparison::ask_others, ledger::Ledger};
 
-/// The delay before the first erasure. Workloads are sealed one after the other, and the delay lets one erasure cover several.
+/// The delay before the first erasure. Workloads are sealed one after the other, and the delay lets
+/// one erasure cover several.
 const GATHER: Duration = Duration::from_secs(5);
 
-/// The maximum delay between two erasures. The delay doubles with each erasure, because any owner can trigger the next erasure.
+/// The maximum delay between two erasures. The delay doubles with each erasure, because any owner
+/// can trigger the next erasure.
 const LONGEST_PAUSE: Duration = Duration::from_mins(10);
 
-/// For how long an erasure waits for a voter that lacks entries. Such a voter could otherwise return only by a snapshot, which most voters
-/// must sign: the loss of one more replica would then cost the quorum.
+/// For how long an erasure waits for a voter that lacks entries. Such a voter could otherwise
+/// return only by a snapshot, which most voters must sign: the loss of one more replica would then
+/// cost the quorum.
 const AWAITS_VOTERS: Duration = Duration::from_hours(24);
 
 /// Erases whenever the state asks for it. Returns when the ledger is closed.
@@ -53,7 +57,8 @@ pub(super) async fn all_voters_are_current(ledger: &Ledger) -> bool {
     answers.len() + 1 >= voters
 }
 
-/// Compacts the log and overwrites the freed space. Returns the index up to which the files hold no entry and no older snapshot.
+/// Compacts the log and overwrites the freed space. Returns the index up to which the files hold no
+/// entry and no older snapshot.
 pub(super) async fn erase(ledger: &Ledger) -> anyhow::Result<u64> {
     let index = *ledger.applied().borrow();
     cut(ledger).await?;

@@ -19,7 +19,8 @@ pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(super) struct Fingerprints(Arc<Mutex<Fingerprint>>);
 
 impl Fingerprints {
-    /// Returns the fingerprint of the state after the entry at `index`, or `None` if that state is no longer in memory.
+    /// Returns the fingerprint of the state after the entry at `index`, or `None` if that state is
+    /// no longer in memory.
     pub(super) fn at(&self, state: &SharedState, index: u64) -> Option<Digest> {
         let state = state.after(index)?;
         Some(blocking(|| self.0.lock().of(&state)))

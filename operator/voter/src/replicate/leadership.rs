@@ -61,7 +61,8 @@ pub(super) fn successor(metrics: &RaftMetrics<TypeConfig>) -> Option<NodeId> {
         .map(NodeId)
 }
 
-/// The other voters that answer this leader and have its whole log; none if this node does not lead.
+/// The other voters that answer this leader and have its whole log; none if this node does not
+/// lead.
 pub(super) fn caught_up(metrics: &RaftMetrics<TypeConfig>) -> Vec<NodeId> {
     let silent = silent_voters(metrics, LEADER_LEASE);
     let last_index =

@@ -53,8 +53,8 @@ use super::{
 #[doc(hidden)]
 pub use super::leadership::Leadership;
 
-/// How long a leader that shuts down waits for another to take over. A handover is an election without its timeout: a
-/// few round trips.
+/// How long a leader that shuts down waits for another to take over. A handover is an election
+/// without its timeout: a few round trips.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The settings of a ledger.
@@ -64,11 +64,13 @@ pub struct Settings {
     pub directory: Arc<dyn Directory>,
     /// The federation that the ledger belongs to.
     pub federation: FederationId,
-    /// This voter's node id: the log index of its `Volunteer` command, or [`hanse_core::state::FOUNDER_NODE`].
+    /// This voter's node id: the log index of its `Volunteer` command, or
+    /// [`hanse_core::state::FOUNDER_NODE`].
     pub node: NodeId,
     /// The key that signs checkpoints.
     pub key: PrivateKey,
-    /// Whether the ledger has just assigned this node id, or the founding has not finished. Only then may the replica's files be missing.
+    /// Whether the ledger has just assigned this node id, or the founding has not finished. Only
+    /// then may the replica's files be missing.
     pub is_new: bool,
     /// The newest level that this build knows.
     pub level: Level,
@@ -114,7 +116,9 @@ impl Shared {
 }
 
 impl Ledger {
-    /// Opens the ledger in `settings.directory`, and creates an empty replica for a new node. An empty replica does nothing until it is [`found`](Self::found)ed or a leader sends it entries.
+    /// Opens the ledger in `settings.directory`, and creates an empty replica for a new node. An
+    /// empty replica does nothing until it is [`found`](Self::found)ed or a leader sends it
+    /// entries.
     pub async fn open(
         settings: Settings,
         dialer: Arc<dyn Dialer>,
@@ -124,7 +128,8 @@ impl Ledger {
         Self::open_for(member, settings, dialer, clock).await
     }
 
-    /// Like [`open`](Self::open), for a member that can rotate its key and already trusts a set of voters.
+    /// Like [`open`](Self::open), for a member that can rotate its key and already trusts a set of
+    /// voters.
     pub async fn open_for(
         member: Arc<dyn OwnMember>,
         settings: Settings,
@@ -138,7 +143,8 @@ impl Ledger {
             ..
         } = settings;
         let directory = settings.directory.as_ref();
-        // Create the log last, so that the snapshot file exists whenever the log does, unless that file was lost.
+        // Create the log last, so that the snapshot file exists whenever the log does, unless that
+        // file was lost.
         let snapshots = StateStore::open(directory, is_new).map_err(LedgerError::OpenState)?;
         let log = LogStore::open(directory, federation, node, is_new);
         let log = log.map_err(LedgerError::OpenLog)?;
@@ -207,7 +213,8 @@ impl Ledger {
         }
     }
 
-    /// Whether the replica is empty: the ledger was not founded here, and no leader has sent entries.
+    /// Whether the replica is empty: the ledger was not founded here, and no leader has sent
+    /// entries.
     pub async fn is_pristine(&self) -> Result<bool, LedgerError> {
         Ok(!self.raft().is_initialized().await.map_err(stopped)?)
     }
@@ -235,7 +242,8 @@ impl Ledger {
         look(&self.state())
     }
 
-    /// Flushes the log, and returns this replica's durable position. Entries that are not applied yet do not count, because another leader may replace them.
+    /// Flushes the log, and returns this replica's durable position. Entries that are not applied
+    /// yet do not count, because another leader may replace them.
     pub async fn mark(&self) -> Result<Mark, LedgerError> {
         let entry = *self.shared.applied.borrow();
         self.shared.log.flush().await.map_err(stopped)?;
@@ -271,7 +279,8 @@ impl Ledger {
         self.shared.elections.patience()
     }
 
-    /// The leadership, if this voter leads and hears a quorum, or follows a leader that is not overdue.
+    /// The leadership, if this voter leads and hears a quorum, or follows a leader that is not
+    /// overdue.
     pub(crate) fn contact(&self) -> Option<Leadership> {
         let leadership = *self.shared.leadership.borrow();
         let is_recent = |heard: Instant| heard.elapsed() < self.election_timeout();
@@ -283,12 +292,14 @@ impl Ledger {
         is_heard.then_some(leadership)
     }
 
-    /// Changes this voter's record of the leader's lease renewals. `change` also gets the current time on that record's clock.
+    /// Changes this voter's record of the leader's lease renewals. `change` also gets the current
+    /// time on that record's clock.
     pub(crate) fn renewals(&self, change: impl FnOnce(&mut Renewals, Duration)) {
         self.shared.deposition.renewals(change);
     }
 
-    /// The voters of the current configuration; during a joint change, the voters of both configurations.
+    /// The voters of the current configuration; during a joint change, the voters of both
+    /// configurations.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<NodeId> {
         let metrics = self.raft().server_metrics();
@@ -296,20 +307,22 @@ impl Ledger {
         metrics.membership_config.voter_ids().map(NodeId).collect()
     }
 
-    /// Returns the voters that have not answered this leader within `long`, or have never answered it.
+    /// Returns the voters that have not answered this leader within `long`, or have never answered
+    /// it.
     #[must_use]
     pub fn silent_voters(&self, long: Duration) -> BTreeSet<NodeId> {
         leadership::silent_voters(&self.raft().metrics().borrow_watched(), long)
     }
 
-    /// Whether this node leads and a quorum has answered it within the last `within`. A leader must check this before
-    /// it acknowledges a heartbeat, which renews the member's lease.
+    /// Whether this node leads and a quorum has answered it within the last `within`. A leader must
+    /// check this before it acknowledges a heartbeat, which renews the member's lease.
     #[must_use]
     pub fn hears_quorum(&self, within: Duration) -> bool {
         leadership::hears_quorum(&self.raft().metrics().borrow_watched(), within)
     }
 
-    /// Returns the gRPC service that other voters call. `caller` returns the key that the transport has authenticated.
+    /// Returns the gRPC service that other voters call. `caller` returns the key that the transport
+    /// has authenticated.
     #[must_use]
     pub fn service(&self, caller: CallerKey) -> RaftServer<RaftService> {
         let service = RaftService {
@@ -331,7 +344,8 @@ impl Ledger {
         service.into_server()
     }
 
-    /// Waits until the engine stops, and returns the reason, usually a failed write. The engine does not restart: [`close`](Self::close) the ledger and open it again.
+    /// Waits until the engine stops, and returns the reason, usually a failed write. The engine
+    /// does not restart: [`close`](Self::close) the ledger and open it again.
     pub async fn ended(&self) -> LedgerError {
         let (mut metrics, mut leadership) = (self.raft().metrics(), self.leadership());
         loop {
@@ -348,7 +362,8 @@ impl Ledger {
         }
     }
 
-    /// Runs a task that the ledger cannot work without: after its panic the ledger has [`ended`](Self::ended).
+    /// Runs a task that the ledger cannot work without: after its panic the ledger has
+    /// [`ended`](Self::ended).
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let panicked = self.shared.panicked.clone().drop_guard();
         tokio::spawn(async move {
@@ -357,7 +372,8 @@ impl Ledger {
         });
     }
 
-    /// Waits until this replica is found to be an older copy, which must not vote. From then on the replica answers no voter.
+    /// Waits until this replica is found to be an older copy, which must not vote. From then on the
+    /// replica answers no voter.
     pub async fn rewound(&self) -> Unfit {
         let mut unfit = self.shared.unfit.subscribe();
         match unfit.wait_for(Option::is_some).await.map(|it| *it) {
@@ -367,7 +383,8 @@ impl Ledger {
         }
     }
 
-    /// Stops this voter. A leader hands over first, so that the others need not wait for the election timeout.
+    /// Stops this voter. A leader hands over first, so that the others need not wait for the
+    /// election timeout.
     pub async fn shutdown(&self) -> Result<(), LedgerError> {
         let any = || leadership::successor(&self.raft().metrics().borrow_watched());
         if let Some(successor) = self.cluster_that_can_lead(None).or_else(any) {
@@ -376,7 +393,8 @@ impl Ledger {
         self.close().await
     }
 
-    /// A voter that is no witness, answers this leader, and has its whole log. The voter `shunned` is the last choice.
+    /// A voter that is no witness, answers this leader, and has its whole log. The voter `shunned`
+    /// is the last choice.
     #[doc(hidden)]
     #[must_use]
     pub fn cluster_that_can_lead(&self, shunned: Option<NodeId>) -> Option<NodeId> {
@@ -413,12 +431,14 @@ impl Ledger {
         halted.and(flushed)
     }
 
-    /// Returns the fingerprint of this replica's state after the entry at `index`, or `None` if that state is no longer in memory.
+    /// Returns the fingerprint of this replica's state after the entry at `index`, or `None` if
+    /// that state is no longer in memory.
     pub(super) fn fingerprint(&self, index: u64) -> Option<Digest> {
         self.shared.fingerprints.at(&self.shared.state, index)
     }
 
-    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or `None` if the state after that entry is no longer in memory.
+    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or
+    /// `None` if the state after that entry is no longer in memory.
     pub(super) fn checkpoint(&self, index: u64) -> Option<(SignedCheckpoint, Tree)> {
         self.shared.checkpoints.at(&self.shared.state, index)
     }
@@ -434,7 +454,8 @@ impl Ledger {
         self.shared.checkpoints.newest()
     }
 
-    /// Held while the voters or the level change: the level decides whether a change of the voters needs a handover.
+    /// Held while the voters or the level change: the level decides whether a change of the voters
+    /// needs a handover.
     pub(crate) fn reconfiguring(&self) -> &Mutex<()> {
         &self.shared.reconfiguring
     }
@@ -464,7 +485,9 @@ impl Ledger {
         self.shared.clock.now_ms()
     }
 
-    /// Starts the tasks for elections and heartbeats. A joining node starts no election before it is a voter in a committed configuration. A sole voter starts an election at once, because it can disturb no other voter.
+    /// Starts the tasks for elections and heartbeats. A joining node starts no election before it
+    /// is a voter in a committed configuration. A sole voter starts an election at once, because it
+    /// can disturb no other voter.
     async fn take_part_in_elections(&self) -> Result<(), LedgerError> {
         let node = self.node().0;
         let voters: BTreeSet<u64> = self

@@ -34,7 +34,8 @@ pub enum LedgerError {
 }
 
 impl LedgerError {
-    /// Whether this replica's vote or committed entries are lost or wrong. Such a replica must not vote again, and its member needs a new seat.
+    /// Whether this replica's vote or committed entries are lost or wrong. Such a replica must not
+    /// vote again, and its member needs a new seat.
     #[must_use]
     pub fn is_loss(&self) -> bool {
         matches!(

@@ -1,11 +1,16 @@
-//! The log on disk: the entries by index, and the metadata ("marks") that must be stored with them, such as the vote.
+//! The log on disk: the entries by index, and the metadata ("marks") that must be stored with them,
+//! such as the vote.
 //!
 //! ```text
 //!  append ──► recent ──► log.tail: one write for all that wait ──┐ once it is full
 //!  vote, truncate, purge ──────────────────────────────────────► log.redb: one transaction, which takes over the tail
 //! ```
 //!
-//! Writes reach stable storage in the order of the engine's calls: an entry never overtakes a vote. Appended entries are readable before they are durable, and a callback tells the engine when they are durable ([`recent`](super::recent)). All other writes are durable when the call returns, except for the committed position. That position only shortens a restart, so it is written with the next entries.
+//! Writes reach stable storage in the order of the engine's calls: an entry never overtakes a vote.
+//! Appended entries are readable before they are durable, and a callback tells the engine when they
+//! are durable ([`recent`](super::recent)). All other writes are durable when the call returns,
+//! except for the committed position. That position only shortens a restart, so it is written with
+//! the next entries.
 //!
 //! [`open`] checks the log's owner and its integrity.
 
@@ -51,10 +56,12 @@ const ERASED: &str = "erased";
 /// The mark that holds the key of the tail's current round.
 const TAIL: &str = "tail";
 
-/// The maximum bytes of entries in one read, as for one message to a follower, unless a single entry is larger. This limit keeps a message below [`super::network::MAX_MESSAGE_BYTES`].
+/// The maximum bytes of entries in one read, as for one message to a follower, unless a single
+/// entry is larger. This limit keeps a message below [`super::network::MAX_MESSAGE_BYTES`].
 pub(super) const READ_BYTES: usize = 4 * 1024 * 1024;
 
-/// The bytes of entries after which a purge also compacts the file. The file holds little data right after a purge, and without compaction it would never shrink.
+/// The bytes of entries after which a purge also compacts the file. The file holds little data
+/// right after a purge, and without compaction it would never shrink.
 const COMPACT_AFTER: usize = 32 * 1024 * 1024;
 
 /// The log. Clones share it.
@@ -82,7 +89,8 @@ struct Committed {
 }
 
 impl LogStore {
-    /// Writes the entries and the committed position that are only in memory. A voter that shuts down afterwards restarts at that position.
+    /// Writes the entries and the committed position that are only in memory. A voter that shuts
+    /// down afterwards restarts at that position.
     pub async fn flush(&self) -> Result<(), io::Error> {
         self.shared.recent.idle().await;
         if self.committed().stored {
@@ -122,7 +130,8 @@ impl LogStore {
         self.shared.committed.lock()
     }
 
-    /// Runs `work` in one transaction over both tables. The transaction also moves the tail's entries into the tables, and stores the committed position.
+    /// Runs `work` in one transaction over both tables. The transaction also moves the tail's
+    /// entries into the tables, and stores the committed position.
     fn write(
         &self,
         work: impl FnOnce(
@@ -130,7 +139,8 @@ impl LogStore {
             &mut Table<'_, &'static str, &'static [u8]>,
         ) -> Result<(), io::Error>,
     ) -> Result<(), io::Error> {
-        // Taking the tail blocks appends until the new round begins. After a failure the tail stays closed, because it is unknown which key is stored.
+        // Taking the tail blocks appends until the new round begins. After a failure the tail stays
+        // closed, because it is unknown which key is stored.
         let mut slot = self.shared.tail.lock();
         let mut tail = slot.take().ok_or_else(closed)?;
         let (recent, key) = (self.shared.recent.within(&..), Tail::new_key());
@@ -157,7 +167,8 @@ impl LogStore {
         Ok(())
     }
 
-    /// Records that `position` was written as the committed position. The current position may have advanced since.
+    /// Records that `position` was written as the committed position. The current position may have
+    /// advanced since.
     fn note_stored(&self, position: Option<LogId>) {
         let mut committed = self.committed();
         committed.stored = committed.position == position;
@@ -180,7 +191,8 @@ impl LogStore {
         self.mark(VOTE, encoding::decode_vote)
     }
 
-    /// Stores `vote`, and makes an empty log begin after `last`, as if all entries up to `last` had been purged.
+    /// Stores `vote`, and makes an empty log begin after `last`, as if all entries up to `last` had
+    /// been purged.
     pub(super) fn begin_after(&self, last: &LogId, vote: &Vote) -> Result<(), io::Error> {
         let marks_of = [
             (PURGED, encoding::encode_log_id(last)),
@@ -214,13 +226,15 @@ impl LogStore {
         })
     }
 
-    /// Returns the entries in `range`, up to a total of `most_bytes`. The first entry is returned whatever its size.
+    /// Returns the entries in `range`, up to a total of `most_bytes`. The first entry is returned
+    /// whatever its size.
     pub(super) fn entries(
         &self,
         range: impl RangeBounds<u64>,
         most_bytes: usize,
     ) -> Result<Vec<Entry>, io::Error> {
-        // Read the recent entries before the tables: an entry that moves to the tables meanwhile is then seen twice, and is never missed.
+        // Read the recent entries before the tables: an entry that moves to the tables meanwhile is
+        // then seen twice, and is never missed.
         let recent = self.shared.recent.within(&range);
         let first = recent.keys().next().copied().unwrap_or(u64::MAX);
         let mut entries = Vec::new();
@@ -233,7 +247,8 @@ impl LogStore {
             }
             Ok::<_, io::Error>(fits)
         };
-        // Entries are contiguous, so the tables are not needed if the range starts at the first recent entry.
+        // Entries are contiguous, so the tables are not needed if the range starts at the first
+        // recent entry.
         let is_in_memory = range.start_bound() == Bound::Included(&first);
         let fits = is_in_memory
             || self.shared.store.read(|transaction| {
@@ -275,7 +290,8 @@ impl LogStore {
         }
     }
 
-    /// Writes `rows` to the tail. If the tail is full, moves all recent entries to the tables instead.
+    /// Writes `rows` to the tail. If the tail is full, moves all recent entries to the tables
+    /// instead.
     fn write_rows(&self, rows: &Rows) -> Result<(), io::Error> {
         let position = self.committed().position;
         let entries = rows.values().map(|bytes| &bytes[..]);

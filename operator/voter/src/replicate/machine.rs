@@ -1,7 +1,7 @@
 //! Applies committed entries to the state, one by one, and takes snapshots of it.
 //!
-//! The state is in memory. On a restart it is rebuilt from the newest snapshot and the committed entries after it; only
-//! entries covered by a snapshot on disk are purged from the log.
+//! The state is in memory. On a restart it is rebuilt from the newest snapshot and the committed
+//! entries after it; only entries covered by a snapshot on disk are purged from the log.
 
 use std::{collections::VecDeque, io, sync::Arc};
 
@@ -29,10 +29,12 @@ use super::{
 /// How many of the last versions of the state are kept.
 const RECENT: usize = 64;
 
-/// The maximum bytes of commands between the oldest and the newest kept version. The versions share unchanged data, so these bytes bound the memory of the older versions.
+/// The maximum bytes of commands between the oldest and the newest kept version. The versions share
+/// unchanged data, so these bytes bound the memory of the older versions.
 const RECENT_BYTES: u64 = 2 * 1024 * 1024;
 
-/// The last versions of the state, the oldest first, shared with all readers. Each version is immutable, so applying an entry and reading never wait for each other.
+/// The last versions of the state, the oldest first, shared with all readers. Each version is
+/// immutable, so applying an entry and reading never wait for each other.
 #[derive(Debug, Clone, Default)]
 pub struct SharedState(Arc<RwLock<VecDeque<Version>>>);
 
@@ -40,7 +42,8 @@ pub struct SharedState(Arc<RwLock<VecDeque<Version>>>);
 pub(super) struct Version {
     pub(super) state: Arc<State>,
     meta: Arc<SnapshotMeta>,
-    /// The bytes of all commands that were applied from the opening of the machine up to this version.
+    /// The bytes of all commands that were applied from the opening of the machine up to this
+    /// version.
     bytes: u64,
 }
 
@@ -94,7 +97,8 @@ impl SharedState {
     fn publish(&self, state: &State, meta: SnapshotMeta, command: usize) {
         let bytes = self.bytes_applied() + command as u64;
         let state = Arc::new(state.clone());
-        // Dropping the oldest versions may free much memory, so they are dropped after the lock is released.
+        // Dropping the oldest versions may free much memory, so they are dropped after the lock is
+        // released.
         let oldest: Vec<_> = {
             let mut versions = self.0.write();
             versions.push_back(Version {
@@ -160,7 +164,8 @@ impl Machine {
         self.applied.subscribe()
     }
 
-    /// Applies all entries in `log` that come after the newest snapshot. Returns the term of the last one.
+    /// Applies all entries in `log` that come after the newest snapshot. Returns the term of the
+    /// last one.
     pub(super) fn replay(&mut self, log: &LogStore) -> io::Result<u64> {
         let next = self.last.map_or(0, |last| last.index() + 1);
         let mut entries = log.entries(next.., READ_BYTES)?;
@@ -189,7 +194,8 @@ impl Machine {
         self.membership = meta.last_membership.clone();
     }
 
-    /// Applies one entry. Fails if the state is at a level that this build does not know, because only a newer build knows the entry's effect.
+    /// Applies one entry. Fails if the state is at a level that this build does not know, because
+    /// only a newer build knows the entry's effect.
     fn apply_entry(&mut self, entry: &Entry) -> Result<Option<Outcome>, AboveLevel> {
         AboveLevel::check(self.state.level, self.known)?;
         let leader = entry.log_id.committed_leader_id();

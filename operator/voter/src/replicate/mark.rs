@@ -1,4 +1,5 @@
-//! A replica's position, in a few bytes that are stored outside its volume. An older copy of the volume is behind that position, and so can be detected.
+//! A replica's position, in a few bytes that are stored outside its volume. An older copy of the
+//! volume is behind that position, and so can be detected.
 
 use std::{fmt, str::FromStr};
 
@@ -18,7 +19,8 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// Whether a replica at this position is an older copy, given that a replica in the same cluster had reached `was`. A mark of another federation is ignored.
+    /// Whether a replica at this position is an older copy, given that a replica in the same
+    /// cluster had reached `was`. A mark of another federation is ignored.
     #[must_use]
     pub fn is_older_than(&self, was: &Self) -> bool {
         let is_behind = self.term < was.term || self.entry < was.entry;

@@ -1,7 +1,9 @@
-//! Carries out the decisions of [`hanse_core::quorum`] about the voters. Runs on every voter, acts on the leader only.
+//! Carries out the decisions of [`hanse_core::quorum`] about the voters. Runs on every voter, acts
+//! on the leader only.
 //!
-//! Newcomers start from a snapshot. The log before it begins with the configuration of the founder alone, and a
-//! newcomer that replayed it would for a moment be in a configuration in which one voter is a quorum.
+//! Newcomers start from a snapshot. The log before it begins with the configuration of the founder
+//! alone, and a newcomer that replayed it would for a moment be in a configuration in which one
+//! voter is a quorum.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,8 +25,8 @@ use super::{
     ledger::Ledger,
 };
 
-/// How often the leader checks whether another step is due. Half a second hardly delays a newcomer, and a check costs
-/// microseconds.
+/// How often the leader checks whether another step is due. Half a second hardly delays a newcomer,
+/// and a check costs microseconds.
 const PACE: Duration = Duration::from_millis(500);
 
 /// The longest pause after steps that failed; the first is [`PACE`], each failure doubles it.
@@ -33,10 +35,12 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// How long one step may take. A snapshot has to be written, or a change committed by both quorums.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A learner that is at most this many entries behind has caught up, because the rest fits into one message.
+/// A learner that is at most this many entries behind has caught up, because the rest fits into one
+/// message.
 const CAUGHT_UP_ENTRIES: u64 = 128;
 
-/// A voter that has not answered for this long counts as silent. The time is longer than an election or a disk stall.
+/// A voter that has not answered for this long counts as silent. The time is longer than an
+/// election or a disk stall.
 pub const SILENT_VOTER_AFTER: Duration = Duration::from_secs(10);
 
 /// When the leader replaces a node, and after which time the node may return.
@@ -44,12 +48,15 @@ pub const SILENT_VOTER_AFTER: Duration = Duration::from_secs(10);
 pub struct Patience {
     /// A voter that has not answered for this long counts as silent.
     pub silent_voter: Duration,
-    /// A voter without a lease, or silent, for this long is replaced if another member can become a voter. Longer than a
-    /// reboot or an upgrade takes.
+    /// A voter without a lease, or silent, for this long is replaced if another member can become a
+    /// voter. Longer than a reboot or an upgrade takes.
     pub lost_voter: Duration,
-    /// A learner that has not caught up within this time is replaced by another. Longer than a snapshot may take.
+    /// A learner that has not caught up within this time is replaced by another. Longer than a
+    /// snapshot may take.
     pub slow_learner: Duration,
-    /// The maximum backoff before a dropped learner may become a learner again. The backoff starts at a sixteenth of this time, and doubles each time. A new address may take minutes to become reachable, until a load balancer exists or a DNS name has propagated.
+    /// The maximum backoff before a dropped learner may become a learner again. The backoff starts
+    /// at a sixteenth of this time, and doubles each time. A new address may take minutes to become
+    /// reachable, until a load balancer exists or a DNS name has propagated.
     pub second_chance: Duration,
 }
 
@@ -93,7 +100,8 @@ pub async fn keep_quorum(ledger: Ledger, patience: Patience) {
     }
 }
 
-/// Changes the voters for one term as leader. Records since when each node is missing; a new leader starts that record afresh.
+/// Changes the voters for one term as leader. Records since when each node is missing; a new leader
+/// starts that record afresh.
 async fn lead(ledger: &Ledger, patience: Patience) -> Infallible {
     let mut missing = Missing::default();
     let mut pause = PACE;
@@ -201,7 +209,8 @@ async fn add_learners(ledger: &Ledger, nodes: Vec<NodeId>) -> Result<(), StepErr
     Ok(())
 }
 
-/// One change of the configuration. Voters that leave are removed from it: their node ids are never used again.
+/// One change of the configuration. Voters that leave are removed from it: their node ids are never
+/// used again.
 async fn change(ledger: &Ledger, change: ChangeMembers<u64, VoterNode>) -> Result<(), StepError> {
     let changed = ledger.raft().change_membership(change, false).await;
     changed

@@ -1,7 +1,8 @@
-//! The calls of this voter to the others. One [`Line`] calls one node; connections are opened when first used.
+//! The calls of this voter to the others. One [`Line`] calls one node; connections are opened when
+//! first used.
 //!
-//! Every failure of a peer is reported to the engine as *unreachable*. The engine then waits before it retries: without
-//! the wait, a peer that rejects the calls would be called in a tight loop.
+//! Every failure of a peer is reported to the engine as *unreachable*. The engine then waits before
+//! it retries: without the wait, a peer that rejects the calls would be called in a tight loop.
 
 use std::{
     future::Future,
@@ -57,7 +58,9 @@ mod poll;
 /// The stream of results that the engine gets for its append requests.
 type Outcomes<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// The size limit of a message between voters. The log store reads at most 4 MiB of entries for one message, or a single larger entry. An entry may hold a command of 1 MiB, or twice that if every character needs an escape.
+/// The size limit of a message between voters. The log store reads at most 4 MiB of entries for one
+/// message, or a single larger entry. An entry may hold a command of 1 MiB, or twice that if every
+/// character needs an escape.
 pub const MAX_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The size of a snapshot's parts.
@@ -105,7 +108,8 @@ impl Network {
 pub(super) struct Held {
     /// The fingerprint of the state; `None` from a voter of another version.
     pub(super) fingerprint: Option<Digest>,
-    /// The voter's signature of its checkpoint; `None` from a voter that does not sign checkpoints yet.
+    /// The voter's signature of its checkpoint; `None` from a voter that does not sign checkpoints
+    /// yet.
     pub(super) signature: Option<Signature>,
     /// The newest level that the voter's build knows.
     pub(super) level: Level,
@@ -170,7 +174,8 @@ impl Line {
         wire::json(&mandate)
     }
 
-    /// Sanitizes the vote in the node's answer to a request of `term`. The result is not committed, so it proves no election, and it raises the term by at most `MAX_TERM_STEP`.
+    /// Sanitizes the vote in the node's answer to a request of `term`. The result is not committed,
+    /// so it proves no election, and it raises the term by at most `MAX_TERM_STEP`.
     fn tamed(&self, vote: Vote, term: u64) -> Result<Vote, WireError> {
         let state = self.network.state.latest();
         if vote.leader_id.term > term
@@ -186,7 +191,8 @@ impl Line {
         ))
     }
 
-    /// Returns the node's address, preferably from the state, because Raft's membership keeps the address with which the voter joined.
+    /// Returns the node's address, preferably from the state, because Raft's membership keeps the
+    /// address with which the voter joined.
     fn address(&self) -> Option<String> {
         let state = self.network.state.latest();
         let member = state.member_at(self.to);
@@ -409,7 +415,8 @@ impl RaftNetworkV2<TypeConfig> for Line {
         let mut client = self.client()?;
         let term = vote.leader_id.term;
         let (snapshot, certificate) = if self.network.state.latest().level >= Level::TRUST {
-            // Probe the node first. Otherwise all voters would hash their states for each attempt to reach a dead node.
+            // Probe the node first. Otherwise all voters would hash their states for each attempt
+            // to reach a dead node.
             let probe = AppendEntriesRequest {
                 vote,
                 prev_log_id: None,

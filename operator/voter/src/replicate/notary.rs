@@ -61,7 +61,8 @@ impl Notary {
         Attestation::sign(&self.member.ring(), message)
     }
 
-    /// Returns this voter's mandate for `term`: the signed votes that it has collected so far, without handovers.
+    /// Returns this voter's mandate for `term`: the signed votes that it has collected so far,
+    /// without handovers.
     pub(super) fn votes(&self, term: u64) -> Mandate {
         let mut newest = self.mandate.lock();
         if let Some(mandate) = newest.as_ref().filter(|it| it.term == term) {
@@ -86,7 +87,8 @@ impl Notary {
         }
     }
 
-    /// Returns the handovers in `state` and in the log entries after it. A new leader may have to present a handover before that handover can be committed.
+    /// Returns the handovers in `state` and in the log entries after it. A new leader may have to
+    /// present a handover before that handover can be committed.
     pub(super) fn handovers(&self, state: &State) -> Vec<Handover> {
         let mut handovers: Vec<_> = state.trust.handovers.iter().cloned().collect();
         for entry in self

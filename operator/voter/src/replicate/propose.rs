@@ -1,7 +1,8 @@
 //! Proposes a command to the ledger, and waits for its outcome.
 //!
-//! Commands carry a sequence number, so that proposing one again after [`ProposeError::Unavailable`] or
-//! [`ProposeError::TimedOut`] is always safe: the ledger answers a repeated number with its first outcome.
+//! Commands carry a sequence number, so that proposing one again after
+//! [`ProposeError::Unavailable`] or [`ProposeError::TimedOut`] is always safe: the ledger answers a
+//! repeated number with its first outcome.
 
 use std::time::Duration;
 
@@ -56,8 +57,9 @@ impl Ledger {
         self.propose_with(command, None).await
     }
 
-    /// As [`propose`](Self::propose), for a decision that this node made as the leader of `term`: if it is no longer
-    /// the leader, or is the leader of another term, the decision is not proposed.
+    /// As [`propose`](Self::propose), for a decision that this node made as the leader of `term`:
+    /// if it is no longer the leader, or is the leader of another term, the decision is not
+    /// proposed.
     pub async fn propose_as_leader(
         &self,
         term: u64,
@@ -70,8 +72,8 @@ impl Ledger {
         self.propose_with(command, Some(leader)).await
     }
 
-    /// Confirms that this node is the leader: a quorum has answered it after this call began, and every entry committed
-    /// before the call is applied here.
+    /// Confirms that this node is the leader: a quorum has answered it after this call began, and
+    /// every entry committed before the call is applied here.
     pub async fn confirm_leadership(&self) -> Result<(), ProposeError> {
         let confirmed = self.raft().ensure_linearizable(ReadPolicy::ReadIndex);
         match timeout(CONFIRMATION_TIMEOUT, confirmed).await {
@@ -102,7 +104,8 @@ impl Ledger {
         for _ in 1..ATTEMPTS {
             let attempt = timeout_at(deadline, self.attempt(command.clone(), leader)).await;
             match attempt.map_err(|_| ProposeError::TimedOut)? {
-                // There is no leader, or this node leads but its quorum has not answered yet: nothing was proposed.
+                // There is no leader, or this node leads but its quorum has not answered yet:
+                // nothing was proposed.
                 Err(ProposeError::NotLeader { leader: None }) => {}
                 result => return result,
             }

@@ -6,7 +6,9 @@
 //!              └─────► the tables, once the tail is full
 //! ```
 //!
-//! The leader's disk and the followers' disks write in parallel, so a commit takes as long as the slower write, not the sum. Entries that arrive while the disk is busy share the next flush. The buffer holds at most the entries that fit into the tail, plus the entries that wait for a write.
+//! The leader's disk and the followers' disks write in parallel, so a commit takes as long as the
+//! slower write, not the sum. Entries that arrive while the disk is busy share the next flush. The
+//! buffer holds at most the entries that fit into the tail, plus the entries that wait for a write.
 
 use std::{
     collections::BTreeMap,
@@ -66,7 +68,8 @@ impl Recent {
         !std::mem::replace(&mut entries.is_writing, true)
     }
 
-    /// Takes the entries and callbacks for the next write. Returns `None` if none are waiting; the writer task must then end.
+    /// Takes the entries and callbacks for the next write. Returns `None` if none are waiting; the
+    /// writer task must then end.
     pub(super) fn next(&self) -> Option<(Rows, Vec<IOFlushed<TypeConfig>>)> {
         let mut entries = self.lock();
         if entries.callbacks.is_empty() {

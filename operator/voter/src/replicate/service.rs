@@ -1,7 +1,8 @@
 //! The calls that this voter accepts from other voters.
 //!
-//! A message is accepted only if it is addressed to this node of this federation, and if the caller's key is the key of
-//! the node named as the sender. The engine checks neither: it follows any message with a high enough term.
+//! A message is accepted only if it is addressed to this node of this federation, and if the
+//! caller's key is the key of the node named as the sender. The engine checks neither: it follows
+//! any message with a high enough term.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -50,7 +51,9 @@ const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Returns the key that the transport has authenticated, from a request's extensions.
 pub type CallerKey = fn(&Extensions) -> Result<PublicKey, Status>;
 
-/// Tells whether a key belongs to a voter, according to the latest list that this member got from its invitation or from a leader. This check covers the voters that this replica does not know yet: all voters while the replica is new, and later the voters that joined while it was offline.
+/// Tells whether a key belongs to a voter, according to the latest list that this member got from
+/// its invitation or from a leader. This check covers the voters that this replica does not know
+/// yet: all voters while the replica is new, and later the voters that joined while it was offline.
 #[derive(Clone)]
 pub struct KnownVoters(pub Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>);
 
@@ -136,7 +139,8 @@ impl RaftService {
             .member_of(key)
             .is_some_and(|(_, member)| matches!(member.lease, Lease::Revoked { .. }));
         let seated = state.member_at(speaker).map(|(_, member)| member.key);
-        // A seat is the index of the entry that assigned it, so a past index without a member is a seat that was given up. A leader on such a seat would have no owner to shun.
+        // A seat is the index of the entry that assigned it, so a past index without a member is a
+        // seat that was given up. A leader on such a seat would have no owner to shun.
         let is_given_up =
             seated.is_none() && speaker.0 <= state.index && state.level >= Level::TRUST;
         if revoked || is_given_up || self.notary.ignores(&state, speaker) {
@@ -148,7 +152,8 @@ impl RaftService {
             .membership_config
             .get_node(&speaker.0)
             .cloned();
-        // Every member can get a seat, but not every seat votes. From `Level::TRUST` on, the checks in `guard` use the handovers to decide whether the seat votes.
+        // Every member can get a seat, but not every seat votes. From `Level::TRUST` on, the checks
+        // in `guard` use the handovers to decide whether the seat votes.
         let is_node =
             configured.is_some() || state.voters.contains(&speaker) || state.level >= Level::TRUST;
         match seated.or_else(|| configured?.public_key()) {
@@ -157,7 +162,8 @@ impl RaftService {
         }
     }
 
-    /// Checks a leader's append request, and passes it to the engine. `extensions` belong to the gRPC call.
+    /// Checks a leader's append request, and passes it to the engine. `extensions` belong to the
+    /// gRPC call.
     async fn take(
         &self,
         extensions: &Extensions,
@@ -196,7 +202,8 @@ impl RaftService {
         Ok(answer)
     }
 
-    /// Whether the candidate that asks for `vote` may be elected although this voter still hears its leader.
+    /// Whether the candidate that asks for `vote` may be elected although this voter still hears
+    /// its leader.
     async fn is_open_to(&self, vote: &Vote) -> Result<bool, Status> {
         let own = self.own_vote().await?;
         match self.deposition.stance(&own, vote.leader_id.node_id) {
@@ -205,7 +212,8 @@ impl RaftService {
         }
     }
 
-    /// Fails unless this replica still has the entry that it acknowledged to the leader with `vote`. A replica that lacks the entry must answer neither leaders nor candidates.
+    /// Fails unless this replica still has the entry that it acknowledged to the leader with
+    /// `vote`. A replica that lacks the entry must answer neither leaders nor candidates.
     async fn remembers(&self, vote: &Vote, receipt: Receipt) -> Result<(), Status> {
         let acknowledged = Some(receipt.entry);
         let known = self.raft.data_metrics().borrow_watched().last_log;
@@ -257,7 +265,8 @@ impl RaftService {
         Ok(bytes)
     }
 
-    /// The engine asserts that a snapshot is no newer than its sender's vote, and contradicts no committed entry.
+    /// The engine asserts that a snapshot is no newer than its sender's vote, and contradicts no
+    /// committed entry.
     async fn check_position(&self, vote: &Vote, last: Option<LogId>) -> Result<(), Status> {
         let committed = self
             .raft
@@ -276,7 +285,8 @@ impl RaftService {
         Ok(())
     }
 
-    /// The engine stops permanently on an unreadable snapshot, so the snapshot is checked before the engine gets it.
+    /// The engine stops permanently on an unreadable snapshot, so the snapshot is checked before
+    /// the engine gets it.
     fn check(&self, snapshot: &Snapshot) -> Result<(), Status> {
         let state = blocking(|| State::decode(&snapshot.snapshot, self.level))
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -345,8 +355,8 @@ impl RaftApi for RaftService {
         let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
         rpc.leadership_transfer = self.is_open_to(&rpc.vote).await?;
         let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
-        // While the request waited for the engine, this voter may have adopted the candidate's term as a challenged leader.
-        // The engine then grants the vote, so the answer is withheld.
+        // While the request waited for the engine, this voter may have adopted the candidate's term
+        // as a challenged leader. The engine then grants the vote, so the answer is withheld.
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         if response.granted {
             self.elections.begin();

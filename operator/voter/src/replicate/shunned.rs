@@ -1,4 +1,5 @@
-//! The voters that this voter shuns: it rejects their messages and sends them none, so that the other voters elect a leader without them.
+//! The voters that this voter shuns: it rejects their messages and sends them none, so that the
+//! other voters elect a leader without them.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,7 +19,8 @@ const REMEMBERED: Duration = Duration::from_secs(20);
 /// The recent petitions to expel an owner, and the recent offences of leaders.
 #[derive(Debug, Default)]
 pub(super) struct Shunned {
-    /// The time of each petition, by the owner to expel and then by the petitioner. Both must have members, which bounds the map.
+    /// The time of each petition, by the owner to expel and then by the petitioner. Both must have
+    /// members, which bounds the map.
     petitions: Mutex<BTreeMap<OwnerName, BTreeMap<OwnerName, Instant>>>,
     offenders: Mutex<BTreeMap<NodeId, Instant>>,
 }

@@ -1,4 +1,5 @@
-//! The newest snapshot on disk (`state.redb`). It is a separate file, so that writing a snapshot never delays the log.
+//! The newest snapshot on disk (`state.redb`). It is a separate file, so that writing a snapshot
+//! never delays the log.
 
 use std::{
     io,
@@ -26,7 +27,8 @@ const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapsho
 const META: &str = "meta";
 const STATE: &str = "state";
 
-/// The file is compacted only if an earlier snapshot had more than this many bytes. Less space is not worth reclaiming.
+/// The file is compacted only if an earlier snapshot had more than this many bytes. Less space is
+/// not worth reclaiming.
 const COMPACT_ABOVE: usize = 32 * 1024 * 1024;
 
 /// Why the snapshots cannot be opened.
@@ -49,7 +51,8 @@ pub struct StateStore {
 }
 
 impl StateStore {
-    /// Opens the snapshot file. A missing file is created only if `is_new`, because the log of any other replica may begin after the lost snapshot.
+    /// Opens the snapshot file. A missing file is created only if `is_new`, because the log of any
+    /// other replica may begin after the lost snapshot.
     pub fn open(directory: &dyn Directory, is_new: bool) -> Result<Self, OpenStateError> {
         let exists = Store::exists(directory, FILE, is_new).map_err(OpenStateError::Read)?;
         if !is_new && !exists {
@@ -64,7 +67,8 @@ impl StateStore {
             .map_err(OpenStateError::Read)?;
         Ok(Self {
             store: Arc::new(store),
-            // The size of an earlier process's snapshots is unknown, so the first save compacts the file.
+            // The size of an earlier process's snapshots is unknown, so the first save compacts the
+            // file.
             largest: Arc::new(usize::MAX.into()),
         })
     }
@@ -79,8 +83,8 @@ impl StateStore {
         self.store.close();
     }
 
-    /// Stores this snapshot unless the stored one is newer: a snapshot taken here may finish after one has arrived from
-    /// the leader, and the log is purged up to the newest.
+    /// Stores this snapshot unless the stored one is newer: a snapshot taken here may finish after
+    /// one has arrived from the leader, and the log is purged up to the newest.
     pub(super) fn save(&self, meta: &SnapshotMeta, state: &[u8]) -> Result<(), io::Error> {
         let encoded = encoding::encode_snapshot_meta(meta);
         self.store.commit(|transaction| {

@@ -1,6 +1,11 @@
-//! One database and its transactions. Of the ledger, only this module and [`tail`](super::tail) use a disk.
+//! One database and its transactions. Of the ledger, only this module and [`tail`](super::tail) use
+//! a disk.
 //!
-//! A [`Directory`] opens databases by file name: from a directory of files on a machine, or from a simulated disk that loses unsynced writes. Every commit is flushed to stable storage before it returns, with a single flush: a checksum detects a commit that a crash left incomplete. To forge that checksum, an attacker must choose the bytes, the order in which the disk writes them and the moment of the crash, and so already controls the machine.
+//! A [`Directory`] opens databases by file name: from a directory of files on a machine, or from a
+//! simulated disk that loses unsynced writes. Every commit is flushed to stable storage before it
+//! returns, with a single flush: a checksum detects a commit that a crash left incomplete. To forge
+//! that checksum, an attacker must choose the bytes, the order in which the disk writes them and
+//! the moment of the crash, and so already controls the machine.
 
 use std::io;
 
@@ -16,7 +21,8 @@ use redb::{
 #[doc(hidden)]
 pub use hanse_operator_member::environment::{Directory, Disk};
 
-/// Pages kept in memory per file: the end of the log, which followers still need. The state is in memory anyway.
+/// Pages kept in memory per file: the end of the log, which followers still need. The state is in
+/// memory anyway.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 
 /// One open database, until it is closed: a file can be open once, in one process.
@@ -24,7 +30,8 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 pub(super) struct Store(RwLock<Option<Database>>);
 
 impl Store {
-    /// Whether the database `name` exists in `directory`. A database whose creation was interrupted does not count. redb would reject its file forever, so the file is truncated if `is_new`.
+    /// Whether the database `name` exists in `directory`. A database whose creation was interrupted
+    /// does not count. redb would reject its file forever, so the file is truncated if `is_new`.
     pub(super) fn exists(
         directory: &dyn Directory,
         name: &str,
@@ -88,7 +95,8 @@ impl Store {
         work(&database.begin_read().map_err(failed)?)
     }
 
-    /// Returns the space of deleted data to the file system, as far as that space can be moved to the end of the file. All other calls block while the remaining data is copied.
+    /// Returns the space of deleted data to the file system, as far as that space can be moved to
+    /// the end of the file. All other calls block while the remaining data is copied.
     pub(super) fn compact(&self) -> Result<(), io::Error> {
         blocking(|| {
             let mut guard = self.0.write();
@@ -97,7 +105,8 @@ impl Store {
         })
     }
 
-    /// Overwrites the free pages, which still hold deleted values. A compaction alone leaves some of them in the file.
+    /// Overwrites the free pages, which still hold deleted values. A compaction alone leaves some
+    /// of them in the file.
     pub(super) fn wipe(&self) -> Result<(), io::Error> {
         const FILLER: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("filler");
         // More than half a page, so each row takes a page.

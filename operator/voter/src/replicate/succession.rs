@@ -1,4 +1,5 @@
-//! Succession: recovers the ledger from one replica, after a majority of the voters is permanently lost (docs/adr/0026).
+//! Succession: recovers the ledger from one replica, after a majority of the voters is permanently
+//! lost (docs/adr/0026).
 //!
 //! ```text
 //!  replica of the old seat ──► state after all that its log has ──► State::succeeded ──► replica of a new seat, its only voter
@@ -38,13 +39,18 @@ pub struct Heir {
     pub level: Level,
     /// The address and the key of the replica's voter.
     pub voter: VoterNode,
-    /// The first index of the ledger that the replica's member followed last, or 0. The recovered ledger must not reuse an index of that ledger, even if the replica was restored from a backup of an earlier ledger.
+    /// The first index of the ledger that the replica's member followed last, or 0. The recovered
+    /// ledger must not reuse an index of that ledger, even if the replica was restored from a
+    /// backup of an earlier ledger.
     pub since: u64,
 }
 
-/// Creates the first replica of the recovered ledger, in the directory that `new` returns for the new seat. That directory must be empty.
+/// Creates the first replica of the recovered ledger, in the directory that `new` returns for the
+/// new seat. That directory must be empty.
 ///
-/// All entries of the old log are applied, whether or not this replica knows them to be committed. A committed entry must not be lost, and an uncommitted entry was still requested by an authorized issuer.
+/// All entries of the old log are applied, whether or not this replica knows them to be committed.
+/// A committed entry must not be lost, and an uncommitted entry was still requested by an
+/// authorized issuer.
 pub fn succeed(
     heir: &Heir,
     new: impl FnOnce(NodeId) -> anyhow::Result<Arc<dyn Directory>>,

@@ -1,15 +1,23 @@
-//! A write-ahead file (`log.tail`) for the newest log entries, which are not in the log's tables yet.
+//! A write-ahead file (`log.tail`) for the newest log entries, which are not in the log's tables
+//! yet.
 //!
 //! ```text
 //!  block 0    1                                3          4
 //!  │ record   │ record of two blocks           │ record   │ what is left of earlier rounds …
 //! ```
 //!
-//! A redb transaction writes about nine scattered pages, which takes a disk several times as long as one write. In this file, entries that arrive together form one record, which is appended and flushed. When the file is full, or a transaction is needed anyway, all entries move into the tables, and a new *round* begins at the first block.
+//! A redb transaction writes about nine scattered pages, which takes a disk several times as long
+//! as one write. In this file, entries that arrive together form one record, which is appended and
+//! flushed. When the file is full, or a transaction is needed anyway, all entries move into the
+//! tables, and a new *round* begins at the first block.
 //!
-//! - Each round has a random key, which is stored in the tables and is part of each record's checksum. So neither a record of an earlier round nor a forged record inside a command is valid.
-//! - A record begins at a block boundary, and no block is written twice in a round. So a write that a power cut tears damages no flushed record.
-//! - One record is written at a time. So if a valid record follows an unreadable record, the unreadable record had been flushed, and the file is damaged.
+//! - Each round has a random key, which is stored in the tables and is part of each record's
+//!   checksum. So neither a record of an earlier round nor a forged record inside a command is
+//!   valid.
+//! - A record begins at a block boundary, and no block is written twice in a round. So a write that
+//!   a power cut tears damages no flushed record.
+//! - One record is written at a time. So if a valid record follows an unreadable record, the
+//!   unreadable record had been flushed, and the file is damaged.
 
 use std::{fmt, io, ops::Range};
 
@@ -25,7 +33,8 @@ const FILE: &str = "log.tail";
 /// The block size: at least the unit that a disk writes atomically.
 const BLOCK: usize = 4 * 1024;
 
-/// The fixed length of the file. It holds about a thousand records at most, which move into the tables in a few milliseconds.
+/// The fixed length of the file. It holds about a thousand records at most, which move into the
+/// tables in a few milliseconds.
 const LENGTH: usize = 1024 * BLOCK;
 
 /// The size of a record's header: a checksum, and the length of the body.
@@ -63,7 +72,9 @@ pub(super) enum OpenTailError {
 }
 
 impl Tail {
-    /// Opens the file, and reads the records of the round with `key`. Without a key there was no round yet, and the file is initialized. Call [`begin`](Self::begin) before the next append, because the last record may not have been flushed.
+    /// Opens the file, and reads the records of the round with `key`. Without a key there was no
+    /// round yet, and the file is initialized. Call [`begin`](Self::begin) before the next append,
+    /// because the last record may not have been flushed.
     pub(super) fn open(
         directory: &dyn Directory,
         key: Option<Key>,
@@ -83,7 +94,8 @@ impl Tail {
             }
             None => {
                 tail.file.set_len(LENGTH as u64)?;
-                // Write zeros instead of only extending the file, so that later writes change only these blocks and no file metadata.
+                // Write zeros instead of only extending the file, so that later writes change only
+                // these blocks and no file metadata.
                 tail.file.write(0, &vec![0; LENGTH])?;
                 tail.file.sync_data()?;
                 Ok((tail, Vec::new()))
@@ -125,7 +137,8 @@ impl Tail {
         self.file.sync_data()
     }
 
-    /// Writes a record, which is on stable storage when this returns. Returns whether there was room for it.
+    /// Writes a record, which is on stable storage when this returns. Returns whether there was
+    /// room for it.
     pub(super) fn append(&mut self, body: &[u8]) -> io::Result<bool> {
         if HEADER + body.len() > LENGTH - self.next {
             return Ok(false);
@@ -144,7 +157,8 @@ impl Tail {
     }
 }
 
-/// Returns the range of the body of the record at offset `at`, or `None` if no record of this round begins there.
+/// Returns the range of the body of the record at offset `at`, or `None` if no record of this round
+/// begins there.
 fn record(key: &Key, file: &[u8], at: usize) -> Option<Range<usize>> {
     let (checksum_of, rest) = file.get(at..)?.split_first_chunk::<CHECKSUM>()?;
     let length = usize::try_from(u32::from_be_bytes(*rest.first_chunk()?)).ok()?;

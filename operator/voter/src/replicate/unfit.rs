@@ -3,7 +3,8 @@
 /// The fault of a replica. Its member gives up the replica and requests a new seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
-    /// The replica's state differs from the majority's, because a disk, the memory or the code has a fault.
+    /// The replica's state differs from the majority's, because a disk, the memory or the code has
+    /// a fault.
     #[error(
         "after entry {after} this replica of the ledger differs from the replicas of a majority of the voters: it is set aside, and \
          this member asks for another seat"

@@ -1,4 +1,5 @@
-//! The replicas that a volume holds: a directory for each seat, because a seat belongs to one volume for ever.
+//! The replicas that a volume holds: a directory for each seat, because a seat belongs to one
+//! volume for ever.
 
 use std::{
     collections::BTreeSet,
@@ -57,7 +58,8 @@ impl Replicas {
         former.try_for_each(|seat| self.of(seat).remove())
     }
 
-    /// Records why the replica of `node` must not be opened again. Its files stay unchanged for inspection.
+    /// Records why the replica of `node` must not be opened again. Its files stay unchanged for
+    /// inspection.
     pub async fn give_up(&self, node: NodeId, why: &str) -> io::Result<()> {
         let note = why.as_bytes().to_vec();
         self.disk.replace_durably(self.note(node), note).await
@@ -81,7 +83,8 @@ impl Replicas {
         names.is_ok_and(|names| !names.is_empty())
     }
 
-    /// Deletes a restored backup. It is useless once a replica votes, and would be outdated at the next loss.
+    /// Deletes a restored backup. It is useless once a replica votes, and would be outdated at the
+    /// next loss.
     pub fn forget_restored(&self) -> io::Result<()> {
         self.of(RESTORED).remove()
     }

@@ -1,7 +1,8 @@
 //! Conversion between the engine's types and the messages of `raft.proto`.
 //!
-//! Messages come from other owners. Reading one never panics, and rejects values that the engine does not check and
-//! that would make it fail (a term that has no successor, a gap in the log, a configuration without voters).
+//! Messages come from other owners. Reading one never panics, and rejects values that the engine
+//! does not check and that would make it fail (a term that has no successor, a gap in the log, a
+//! configuration without voters).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,11 +21,13 @@ use super::engine::{
     VoterNode, Write,
 };
 
-/// The largest term and log index accepted: at one per microsecond they are reached in nine thousand years. Without
-/// this limit a hostile voter could send a number to which adding one overflows.
+/// The largest term and log index accepted: at one per microsecond they are reached in nine
+/// thousand years. Without this limit a hostile voter could send a number to which adding one
+/// overflows.
 const MAX_NUMBER: u64 = 1 << 58;
 
-/// The maximum number of voters and learners together: far more than 7 voters and the few learners that are being added.
+/// The maximum number of voters and learners together: far more than 7 voters and the few learners
+/// that are being added.
 const MAX_NODES: usize = 64;
 
 /// Why a message is rejected.
@@ -44,7 +47,8 @@ pub enum WireError {
     BadMembership(String),
 }
 
-/// Serializes `value` as JSON. This cannot fail, because the types of hanse-core have string keys and no fallible serializers.
+/// Serializes `value` as JSON. This cannot fail, because the types of hanse-core have string keys
+/// and no fallible serializers.
 pub(super) fn json(value: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
@@ -261,8 +265,8 @@ pub(super) fn write_append_response(
     }
 }
 
-/// Reads the answer to an append that followed `previous` and ended at `last`: an answer with a position outside that
-/// range would stop the engine.
+/// Reads the answer to an append that followed `previous` and ended at `last`: an answer with a
+/// position outside that range would stop the engine.
 pub(super) fn read_append_response(
     response: proto::AppendResponse,
     previous: Option<LogId>,
@@ -341,7 +345,8 @@ pub(super) fn write_snapshot_header(
         last_log: meta.last_log_id.as_ref().map(write_log_id),
         membership_id: meta.last_membership.log_id().as_ref().map(write_log_id),
         membership: Some(write_membership(meta.last_membership.membership())),
-        // The engine does not name snapshots; the position they cover identifies them for people who read the messages.
+        // The engine does not name snapshots; the position they cover identifies them for people
+        // who read the messages.
         snapshot_id: meta
             .last_log_id
             .map_or_else(String::new, |id| id.index().to_string()),

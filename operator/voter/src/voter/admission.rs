@@ -1,4 +1,5 @@
-//! Checks which callers may join the federation, keep a stream, and relay the streams of other members.
+//! Checks which callers may join the federation, keep a stream, and relay the streams of other
+//! members.
 
 use hanse_core::{
     command::{Command, SignedCommand},
@@ -19,7 +20,8 @@ pub(super) fn admitted(state: &State, key: &PublicKey) -> Result<(), Status> {
     }
 }
 
-/// Fails unless a member follows this ledger. `theirs` is the index of the last succession that the member knows, or 0.
+/// Fails unless a member follows this ledger. `theirs` is the index of the last succession that the
+/// member knows, or 0.
 pub(super) fn follows(state: &State, theirs: u64) -> Result<(), Status> {
     if state.succession.map_or(0, |ours| ours.index) == theirs {
         return Ok(());
@@ -38,7 +40,9 @@ pub(super) fn may_relay(state: &State, caller: &PublicKey) -> Result<(), Status>
     Err(Status::permission_denied("only voters may relay"))
 }
 
-/// Rejects an invalid admission, and any other command from a joining caller, before the command reaches the log. A member that is already admitted may ask again, because its first answer may have been lost.
+/// Rejects an invalid admission, and any other command from a joining caller, before the command
+/// reaches the log. A member that is already admitted may ask again, because its first answer may
+/// have been lost.
 pub(super) fn precheck(
     state: &State,
     federation: &FederationId,

@@ -1,11 +1,14 @@
-//! Batches the heartbeats of the members whose streams this voter relays. Heartbeats that arrive at about the same time go to the leader in one message, because each message costs the leader much more than its content.
+//! Batches the heartbeats of the members whose streams this voter relays. Heartbeats that arrive at
+//! about the same time go to the leader in one message, because each message costs the leader much
+//! more than its content.
 //!
 //! ```text
 //!  member ── heartbeat ──► stream ──► batch ── all that came within 20 ms ──► leader
 //!         ◄─ acknowledgement ── stream ◄── batch ◄── all that it acknowledges ──┘
 //! ```
 //!
-//! A batch is for one term. Heartbeats stay in their members' streams until the batch's `Beat` call is open, and if the leader does not support that call.
+//! A batch is for one term. Heartbeats stay in their members' streams until the batch's `Beat` call
+//! is open, and if the leader does not support that call.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +34,8 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, transport::Channel};
 
-/// How long heartbeats are collected for one message: a small part of a member's shortest heartbeat interval, which is 50 ms.
+/// How long heartbeats are collected for one message: a small part of a member's shortest heartbeat
+/// interval, which is 50 ms.
 const COLLECT: Duration = Duration::from_millis(20);
 
 /// The delay before a failed call is retried.
@@ -40,7 +44,8 @@ const RETRY: Duration = Duration::from_secs(1);
 /// The maximum number of queued heartbeats. Further heartbeats stay in their streams.
 const MOST_WAITING: usize = 16 * 1024;
 
-/// The number of acknowledgements that are buffered for a stream. Any further acknowledgement is dropped, as if the network had lost it.
+/// The number of acknowledgements that are buffered for a stream. Any further acknowledgement is
+/// dropped, as if the network had lost it.
 const BUFFER: usize = 4;
 
 /// The batch of the newest term.
@@ -64,7 +69,8 @@ pub(super) struct BatchedStream {
     pub(super) number: u64,
 }
 
-/// Returns the batch of `term`. The first call for a term starts a task that sends the batch to the leader through `client`.
+/// Returns the batch of `term`. The first call for a term starts a task that sends the batch to the
+/// leader through `client`.
 pub(super) fn of_term(
     batches: &Batches,
     leadership: &watch::Receiver<Leadership>,
@@ -86,7 +92,8 @@ pub(super) fn of_term(
 }
 
 impl Batch {
-    /// Adds a stream to the batch. Also returns the receiver for the leader's acknowledgements of that stream's heartbeats.
+    /// Adds a stream to the batch. Also returns the receiver for the leader's acknowledgements of
+    /// that stream's heartbeats.
     pub(super) fn add_stream(
         self: &Arc<Self>,
     ) -> (Arc<BatchedStream>, ReceiverStream<Acknowledgement>) {
@@ -162,7 +169,8 @@ impl Batch {
         for answer in acknowledgements {
             let stream = streams.get(&answer.stream);
             if let (Some(stream), Some(acknowledgement)) = (stream, answer.acknowledgement) {
-                // If the member does not read, the acknowledgement is dropped, and the member sees its lease expire.
+                // If the member does not read, the acknowledgement is dropped, and the member sees
+                // its lease expire.
                 let _ = stream.try_send(acknowledgement);
             }
         }
@@ -175,7 +183,8 @@ impl BatchedStream {
         self.answered.store(true, Ordering::Relaxed);
     }
 
-    /// Queues a heartbeat in the batch. Returns `false` if the caller must send the heartbeat in the member's stream instead.
+    /// Queues a heartbeat in the batch. Returns `false` if the caller must send the heartbeat in
+    /// the member's stream instead.
     pub(super) fn take(&self, heartbeat: Heartbeat) -> bool {
         let batch = &self.batch;
         if !self.answered.load(Ordering::Relaxed) || !batch.is_open.load(Ordering::Relaxed) {
@@ -212,7 +221,8 @@ mod tests {
         federation_server::{Federation, FederationServer},
     };
 
-    /// A mock leader that acknowledges every heartbeat, and reports the size of the batch as the length of the lease.
+    /// A mock leader that acknowledges every heartbeat, and reports the size of the batch as the
+    /// length of the lease.
     struct Leader {
         knows: bool,
     }

@@ -7,8 +7,8 @@ use hanse_operator_member::peer::MemberKeys;
 
 use crate::replicate::ledger::Ledger;
 
-/// Keeps the set of keys that may stay connected equal to the members in the ledger. While the replica is empty, the
-/// set holds the voters that the member was given when it joined.
+/// Keeps the set of keys that may stay connected equal to the members in the ledger. While the
+/// replica is empty, the set holds the voters that the member was given when it joined.
 pub(super) async fn follow_members(ledger: Ledger, members: MemberKeys) -> anyhow::Result<()> {
     let (mut applied, mut last) = (ledger.applied(), Arc::<State>::default());
     loop {

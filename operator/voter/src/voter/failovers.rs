@@ -1,4 +1,5 @@
-//! Measures failovers: the time from a member's last heartbeat until its replacement placements are decided, and until they are ready.
+//! Measures failovers: the time from a member's last heartbeat until its replacement placements are
+//! decided, and until they are ready.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,7 +14,8 @@ use hanse_core::{
 };
 use prometheus::HistogramVec;
 
-/// The maximum number of placements that are tracked until they are ready. For further placements, only the time to the decision is measured.
+/// The maximum number of placements that are tracked until they are ready. For further placements,
+/// only the time to the decision is measured.
 const MAX_FOLLOWED: usize = 10_000;
 
 /// The reason for a replacement placement, as the value of the label `cause`.
@@ -60,7 +62,8 @@ impl Failovers {
 
     /// Records that `member` is silent or lost, and sent its last heartbeat at `heard`.
     pub(super) fn away(&mut self, member: &MemberName, heard: Duration) {
-        // This is a new silence. The replacements from an earlier silence are gone, so reset the cost.
+        // This is a new silence. The replacements from an earlier silence are gone, so reset the
+        // cost.
         if self.heard.insert(member.clone(), heard) != Some(heard) {
             self.costs.remove(member);
         }
@@ -130,7 +133,8 @@ impl Failovers {
         }
     }
 
-    /// Returns the losses whose cost has become final since the last call, because all replacement placements are ready. `lost` returns the log entry that ended a lost member's lease.
+    /// Returns the losses whose cost has become final since the last call, because all replacement
+    /// placements are ready. `lost` returns the log entry that ended a lost member's lease.
     pub(super) fn known_costs(
         &mut self,
         lost: impl Fn(&MemberName) -> Option<Epoch>,

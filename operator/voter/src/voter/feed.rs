@@ -1,6 +1,9 @@
 //! Distributes the newest slices to the members' sessions.
 //!
-//! The members that a change concerns get it at once. All other members get it with the next *round*: one version of the slices for all members, so that their updates are equal and are serialized only once. Within a round, the members take turns, because thousands of messages at once would delay heartbeats, and the members with late heartbeats would cause the next round.
+//! The members that a change concerns get it at once. All other members get it with the next
+//! *round*: one version of the slices for all members, so that their updates are equal and are
+//! serialized only once. Within a round, the members take turns, because thousands of messages at
+//! once would delay heartbeats, and the members with late heartbeats would cause the next round.
 
 use std::{
     collections::BTreeMap,
@@ -25,14 +28,16 @@ use tokio::{
 /// The number of time slots in a round.
 const TURNS: u32 = 1_000;
 
-/// The number of rounds that are buffered for a member that reads slowly. The update of a round is serialized once for all members, but a member that misses a round needs an update of its own.
+/// The number of rounds that are buffered for a member that reads slowly. The update of a round is
+/// serialized once for all members, but a member that misses a round needs an update of its own.
 const ROUNDS: usize = 32;
 
 /// The newest slices while this voter is the leader, and the sessions that wait for them.
 pub(super) struct Feed {
     newest: watch::Sender<Option<Arc<Slices>>>,
     rounds: broadcast::Sender<Round>,
-    /// The members with a session, each with a channel that signals the changes that concern the member.
+    /// The members with a session, each with a channel that signals the changes that concern the
+    /// member.
     members: Mutex<BTreeMap<MemberName, watch::Sender<()>>>,
 }
 
@@ -97,7 +102,8 @@ impl Feed {
         }
     }
 
-    /// Starts a round: each member reads the newest slices in its turn, spread over the time `within`.
+    /// Starts a round: each member reads the newest slices in its turn, spread over the time
+    /// `within`.
     pub(super) fn round(&self, within: Duration) {
         if let Some(slices) = self.newest.borrow().clone() {
             // The send fails if no session listens, which is harmless.
@@ -127,12 +133,15 @@ pub(super) struct Reader {
     rounds: broadcast::Receiver<Round>,
     /// The round in which the member's turn comes next.
     next: Option<Round>,
-    /// Whether a change that concerns the member is pending. Before that change, the member reads all buffered rounds without waiting for its turn, because their updates are serialized once for all members.
+    /// Whether a change that concerns the member is pending. Before that change, the member reads
+    /// all buffered rounds without waiting for its turn, because their updates are serialized once
+    /// for all members.
     has_news: bool,
 }
 
 impl Reader {
-    /// Waits for a change that concerns the member, or for the member's turn in the next round. Returns `None` if this voter is no longer the leader.
+    /// Waits for a change that concerns the member, or for the member's turn in the next round.
+    /// Returns `None` if this voter is no longer the leader.
     pub(super) async fn next(&mut self) -> Result<Option<Arc<Slices>>, RecvError> {
         if !self.has_news {
             tokio::select! {
@@ -149,7 +158,8 @@ impl Reader {
     }
 }
 
-/// Waits for a round, and for the member's turn in it. The round stays in `next` if this is cancelled.
+/// Waits for a round, and for the member's turn in it. The round stays in `next` if this is
+/// cancelled.
 async fn turn(
     next: &mut Option<Round>,
     rounds: &mut broadcast::Receiver<Round>,

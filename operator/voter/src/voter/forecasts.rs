@@ -1,4 +1,5 @@
-//! Simulates the loss of every failure domain on a copy of the state, again whenever something has changed.
+//! Simulates the loss of every failure domain on a copy of the state, again whenever something has
+//! changed.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -15,10 +16,13 @@ use super::leader_state::LeaderState;
 /// The minimum delay between two forecasts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The sleep after each simulated loss, as a multiple of the simulation's duration. So a forecast takes at most a twentieth of one core.
+/// The sleep after each simulated loss, as a multiple of the simulation's duration. So a forecast
+/// takes at most a twentieth of one core.
 const REST: u32 = 19;
 
-/// The sleep before a forecast if only the members' reported capacities have changed, as they do all the time. It is a multiple of the last forecast's duration, so such forecasts take a two-hundredth of one core.
+/// The sleep before a forecast if only the members' reported capacities have changed, as they do
+/// all the time. It is a multiple of the last forecast's duration, so such forecasts take a
+/// two-hundredth of one core.
 const REST_FOR_ROOM: u32 = 199;
 
 /// The inputs of a forecast.
@@ -91,7 +95,8 @@ async fn forecast_once(leader: &LeaderState, heard: &Heard) -> Duration {
 }
 
 impl Heard {
-    /// Returns the current inputs, or `None` while members have not reported their capacities or nothing is planned.
+    /// Returns the current inputs, or `None` while members have not reported their capacities or
+    /// nothing is planned.
     fn by(leader: &LeaderState) -> Option<Self> {
         let standing = leader.standing();
         let all = leader.lessor(|lessor| lessor.unheard().is_empty());

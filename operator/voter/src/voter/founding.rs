@@ -15,7 +15,8 @@ use super::seat::SeatKeeper;
 use crate::replicate::ledger::Ledger;
 
 impl SeatKeeper {
-    /// Writes the first entries of a federation. A step may have been done before a crash, so each step checks first.
+    /// Writes the first entries of a federation. A step may have been done before a crash, so each
+    /// step checks first.
     pub(super) async fn found(&self, ledger: &Ledger) -> anyhow::Result<()> {
         let address = self.settings.peer_address.clone().unwrap_or_default();
         if ledger.is_pristine().await? {
@@ -54,7 +55,9 @@ impl SeatKeeper {
         Ok(())
     }
 
-    /// Publishes this voter's address if the ledger has no address or a different address: a founder's seat exists before its address is in the ledger. The published address is read from the slice, because this replica lags for as long as no leader can reach this voter.
+    /// Publishes this voter's address if the ledger has no address or a different address: a
+    /// founder's seat exists before its address is in the ledger. The published address is read
+    /// from the slice, because this replica lags for as long as no leader can reach this voter.
     pub(super) async fn tell_address(&self, node: NodeId) {
         let Some(address) = self.settings.peer_address.clone() else {
             return;

@@ -1,4 +1,5 @@
-//! Handles heartbeats on the leader. Each heartbeat extends a lease. Heartbeats arrive in the members' streams, and in batches from relaying voters.
+//! Handles heartbeats on the leader. Each heartbeat extends a lease. Heartbeats arrive in the
+//! members' streams, and in batches from relaying voters.
 
 use hanse_core::{
     active::Role,
@@ -18,7 +19,8 @@ use hanse_operator_member::peer::{
 use super::leader_state::LeaderState;
 
 impl LeaderState {
-    /// Extends the lease of a member whose heartbeat has arrived. Returns the acknowledgement, or `None` if the leader must not confirm a lease.
+    /// Extends the lease of a member whose heartbeat has arrived. Returns the acknowledgement, or
+    /// `None` if the leader must not confirm a lease.
     pub(super) fn renew(
         &self,
         member: &MemberName,
@@ -46,7 +48,9 @@ impl LeaderState {
             self.look.notify_one();
         }
         let granted = granted?;
-        // Without a recent answer from a quorum, this leader may have been replaced. Its acknowledgement would then prolong a lease that the new leader ended. An answer from before a system suspend only seems recent, so it does not count.
+        // Without a recent answer from a quorum, this leader may have been replaced. Its
+        // acknowledgement would then prolong a lease that the new leader ended. An answer from
+        // before a system suspend only seems recent, so it does not count.
         let within = ACKNOWLEDGES_FOR.min(self.suspends.lock().awake_for());
         if !self.ledger.hears_quorum(within) && !is_on(Mutation::HearQuorum) {
             return None;
@@ -64,7 +68,8 @@ impl LeaderState {
         })
     }
 
-    /// Calls `renew` for each heartbeat in a batch from `relay`. A heartbeat that belongs to no stream of that relay gets no acknowledgement.
+    /// Calls `renew` for each heartbeat in a batch from `relay`. A heartbeat that belongs to no
+    /// stream of that relay gets no acknowledgement.
     pub(super) fn renew_all(
         &self,
         relay: PublicKey,

@@ -1,4 +1,5 @@
-//! The streams of the members' active operators, and the leader's calls to them: dry runs and inspections.
+//! The streams of the members' active operators, and the leader's calls to them: dry runs and
+//! inspections.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +25,8 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// The timeout for a host's dry run, which takes one API call for each object, and a second call for some objects.
+/// The timeout for a host's dry run, which takes one API call for each object, and a second call
+/// for some objects.
 const TRIED_WITHIN: Duration = Duration::from_secs(20);
 
 pub(super) type ToMember = mpsc::Sender<Result<Down, Status>>;

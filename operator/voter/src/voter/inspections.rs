@@ -1,4 +1,5 @@
-//! The leader's part in an inspection: it passes the request to its host, and the encrypted reply back.
+//! The leader's part in an inspection: it passes the request to its host, and the encrypted reply
+//! back.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ impl Session {
                 ANSWERED_WITHIN,
             )
             .await;
-        // The asker ends its stream on an answer that it cannot parse, so a host's bytes are never passed on unchecked.
+        // The asker ends its stream on an answer that it cannot parse, so a host's bytes are never
+        // passed on unchecked.
         reply
             .filter(|it| it.len() <= MAX_REPLY_BYTES + 1024)
             .and_then(|it| serde_json::from_slice(&it).ok())

@@ -1,14 +1,15 @@
-//! The leader's loop: decides which leases are held and what runs where. Each decision is a command, proposed after the
-//! one before it is answered.
+//! The leader's loop: decides which leases are held and what runs where. Each decision is a
+//! command, proposed after the one before it is answered.
 //!
 //! ```text
 //!  state changed │ lease due │ member silent │ lost member's heartbeat
 //!      └─► expire ─► renew ─► fence ─► suspect ─► schedule (once members were heard) ─► Assign ─► (again)
 //! ```
 //!
-//! Every step reads the current state, computes a decision from it with a pure function of hanse-core, and proposes the
-//! decision fenced to this term: a decision of a deposed leader cannot commit later. Planning happens here and never in
-//! `apply`, so that two versions in a rolling upgrade cannot compute different states from one log.
+//! Every step reads the current state, computes a decision from it with a pure function of
+//! hanse-core, and proposes the decision fenced to this term: a decision of a deposed leader cannot
+//! commit later. Planning happens here and never in `apply`, so that two versions in a rolling
+//! upgrade cannot compute different states from one log.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,13 +30,15 @@ use super::{
     term::{Leader, Term},
 };
 
-/// A pass of the loop reads every lease, and heartbeats wait meanwhile. So the loop pauses for a millisecond per this many leases, which is
-/// 50 ms among 10,000 members. Without the pause, a burst of entries or of returning members would starve the heartbeats.
+/// A pass of the loop reads every lease, and heartbeats wait meanwhile. So the loop pauses for a
+/// millisecond per this many leases, which is 50 ms among 10,000 members. Without the pause, a
+/// burst of entries or of returning members would starve the heartbeats.
 const LEASES_PER_MS_OF_PAUSE: u64 = 200;
 
 /// Runs the loop whenever this node is the leader, until `stop`.
 pub(super) async fn run(leader: Leader, stop: CancellationToken) {
-    // The task holds the whole state, and must end with this seat, because the same process may get another seat.
+    // The task holds the whole state, and must end with this seat, because the same process may get
+    // another seat.
     let _awake = spawn(&leader, keep_awake);
     let mut leadership = leader.ledger().leadership();
     loop {
@@ -54,7 +57,8 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
             },
         };
         info!(term, "leading");
-        // Once the term has begun, this voter's own member may receive a slice that lists only the standbys that have attached again.
+        // Once the term has begun, this voter's own member may receive a slice that lists only the
+        // standbys that have attached again.
         let has_standby = predecessor.is_some_and(|node| leader.knew_standby(node));
         leader.state.begin_term(term);
         let tasks = [
@@ -90,7 +94,8 @@ where
     AbortOnDropHandle::new(tokio::spawn(restarting(move || task(state.clone()))))
 }
 
-/// Tells the lessor regularly that this process is not paused. This is a separate task, because heartbeats still arrive during a long decision.
+/// Tells the lessor regularly that this process is not paused. This is a separate task, because
+/// heartbeats still arrive during a long decision.
 async fn keep_awake(state: Arc<LeaderState>) {
     loop {
         let look_every = state.ledger.read(|state| state.timings.look_every());
@@ -100,7 +105,8 @@ async fn keep_awake(state: Arc<LeaderState>) {
     }
 }
 
-/// Waits until a quorum confirms this leader, and all entries of earlier terms and all committed proposals of this term are applied.
+/// Waits until a quorum confirms this leader, and all entries of earlier terms and all committed
+/// proposals of this term are applied.
 async fn confirmed(leader: &Leader) {
     while let Err(error) = leader.ledger().confirm_leadership().await {
         warn!(%error, "waiting to be confirmed as the leader");
@@ -108,7 +114,8 @@ async fn confirmed(leader: &Leader) {
     }
 }
 
-/// Runs the leader's loop for one term. `predecessor` is the previous leader, if known, and `has_standby` says whether its member has a standby operator. Returns when the ledger is closed.
+/// Runs the leader's loop for one term. `predecessor` is the previous leader, if known, and
+/// `has_standby` says whether its member has a standby operator. Returns when the ledger is closed.
 async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>, has_standby: bool) {
     confirmed(leader).await;
     let mut term = Term::new(leader, term);
@@ -127,7 +134,8 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>, has_stand
     let mut applied = leader.ledger().applied();
     loop {
         applied.mark_unchanged();
-        // After an error the term continues, and keeps its deadlines and the members' streams, because members do not resend their reports.
+        // After an error the term continues, and keeps its deadlines and the members' streams,
+        // because members do not resend their reports.
         if let Err(error) = term.decide().await {
             warn!(%error, "a decision was not acknowledged; retrying once a quorum responds");
             confirmed(leader).await;

@@ -25,7 +25,8 @@ use super::{
 };
 use crate::replicate::ledger::Ledger;
 
-/// For how long an API server must have answered nothing to count as down: it is asked once per second, and may restart.
+/// For how long an API server must have answered nothing to count as down: it is asked once per
+/// second, and may restart.
 const CONTROL_PLANE_DOWN_AFTER: Duration = Duration::from_secs(10);
 
 /// The deadlines, the members' reports and the planner's findings, while this node leads.
@@ -35,7 +36,8 @@ pub(super) struct LeaderState {
     /// The replica of this voter.
     pub(super) ledger: Ledger,
     pub(super) suspends: Mutex<Suspends>,
-    /// Wakes the leader's loop when a heartbeat arrives from a lost member, or from the last member that a new leader waits for.
+    /// Wakes the leader's loop when a heartbeat arrives from a lost member, or from the last member
+    /// that a new leader waits for.
     pub(super) look: Notify,
     /// The origin of this voter's monotonic clock.
     started: Instant,
@@ -44,11 +46,13 @@ pub(super) struct LeaderState {
     standing: RwLock<Arc<Standing>>,
     /// The observations of the hosts that the last plan used.
     observations: RwLock<Arc<Observations>>,
-    /// The members whose API servers have answered nothing for longer than [`Timings::control_plane_grace`].
+    /// The members whose API servers have answered nothing for longer than
+    /// [`Timings::control_plane_grace`].
     ///
     /// [`Timings::control_plane_grace`]: hanse_core::timings::Timings::control_plane_grace
     unmanaged: Mutex<BTreeSet<MemberName>>,
-    /// The free capacity that each member last reported. It outlives the member's stream, and is cleared at the end of the term.
+    /// The free capacity that each member last reported. It outlives the member's stream, and is
+    /// cleared at the end of the term.
     capacities: RwLock<Capacities>,
     /// The steps of the moves that this process has led.
     pub(super) moves: Mutex<Moves>,
@@ -89,12 +93,14 @@ impl LeaderState {
         }
     }
 
-    /// Announces that this process leads in `term`. The members' reports from earlier terms are already cleared.
+    /// Announces that this process leads in `term`. The members' reports from earlier terms are
+    /// already cleared.
     pub(super) fn begin_term(&self, term: u64) {
         self.begun.send_replace(term);
     }
 
-    /// Waits until this process leads in `term`, before which members must not report. Returns whether it does.
+    /// Waits until this process leads in `term`, before which members must not report. Returns
+    /// whether it does.
     pub(super) async fn leads_in(&self, term: u64) -> bool {
         let (mut begun, mut leadership) = (self.begun.subscribe(), self.ledger.leadership());
         tokio::select! {

@@ -1,4 +1,6 @@
-//! Stores the position of this member's replica in its cluster, as an annotation on the `Federation`. So an older copy of the volume is detected before it can cast a forgotten vote a second time, whichever voter is the leader.
+//! Stores the position of this member's replica in its cluster, as an annotation on the
+//! `Federation`. So an older copy of the volume is detected before it can cast a forgotten vote a
+//! second time, whichever voter is the leader.
 
 use std::time::Duration;
 
@@ -12,13 +14,16 @@ use tracing::warn;
 
 use crate::replicate::{ledger::Ledger, mark::Mark};
 
-/// The interval between updates of the mark. After an operator is killed, the mark may lack the entries of this last interval, but copies of a volume are usually hours old. Nothing is written while the replica's position is unchanged.
+/// The interval between updates of the mark. After an operator is killed, the mark may lack the
+/// entries of this last interval, but copies of a volume are usually hours old. Nothing is written
+/// while the replica's position is unchanged.
 const MARK_EVERY: Duration = Duration::from_secs(2);
 
 /// How long an operator that stops waits until the last mark is written.
 const LAST_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long a starting voter waits for its API server, which may be starting too. If the API server stays down, the federation may still need this vote.
+/// How long a starting voter waits for its API server, which may be starting too. If the API server
+/// stays down, the federation may still need this vote.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
 const ASK_EVERY: Duration = Duration::from_millis(500);

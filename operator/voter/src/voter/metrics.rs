@@ -6,7 +6,8 @@ use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntGauge, Registry};
 
 use super::failovers::Failovers;
 
-/// The histogram's buckets, in seconds. They range from a surge on a fast network to the wait for a `Single` and the pull of large images.
+/// The histogram's buckets, in seconds. They range from a surge on a fast network to the wait for a
+/// `Single` and the pull of large images.
 const DURATIONS: [f64; 12] = [
     0.5, 1.0, 2.0, 3.0, 5.0, 7.5, 10.0, 15.0, 30.0, 60.0, 120.0, 300.0,
 ];
@@ -93,7 +94,8 @@ impl VoterMetrics {
         self.not_open.set(i64::from(fails));
     }
 
-    /// Sets the gauges of the silent members. They are reset to zero when this operator stops leading.
+    /// Sets the gauges of the silent members. They are reset to zero when this operator stops
+    /// leading.
     #[doc(hidden)]
     pub fn show(&self, suspects: &Suspects) {
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);

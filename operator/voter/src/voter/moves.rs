@@ -92,7 +92,8 @@ impl Moves {
         }
     }
 
-    /// Updates the unfinished moves from the state and the hosts' reports. `now_ms` is the wall clock.
+    /// Updates the unfinished moves from the state and the hosts' reports. `now_ms` is the wall
+    /// clock.
     pub(super) fn follow(
         &mut self,
         now: Duration,

@@ -4,7 +4,10 @@
 //!  member ── up ──► forward ──► leader ── down ──► until_another_leads ──► member
 //! ```
 //!
-//! When the leader is gone, the member's stream stays open, because this voter will learn the next leader, and the member has no better voter to ask. Once another voter leads, the stream ends without a status, and the member at once attaches to this voter again. If no leader is elected in time, the member notices that its heartbeats are not acknowledged, and tries another voter.
+//! When the leader is gone, the member's stream stays open, because this voter will learn the next
+//! leader, and the member has no better voter to ask. Once another voter leads, the stream ends
+//! without a status, and the member at once attaches to this voter again. If no leader is elected
+//! in time, the member notices that its heartbeats are not acknowledged, and tries another voter.
 
 use std::sync::Arc;
 
@@ -23,7 +26,9 @@ use super::{
     session::{BUFFER, DownStream},
 };
 
-/// Returns the member's messages as the request stream of a call to the leader. Heartbeats go into the batch instead where possible. The member's stream is still read after that call has ended, until `stop`.
+/// Returns the member's messages as the request stream of a call to the leader. Heartbeats go into
+/// the batch instead where possible. The member's stream is still read after that call has ended,
+/// until `stop`.
 pub(super) fn forward(
     mut up: impl Stream<Item = Up> + Send + Unpin + 'static,
     stream: Arc<BatchedStream>,
@@ -66,7 +71,8 @@ pub(super) fn until_another_leads(
     told.take_until(changed).boxed()
 }
 
-/// Whether a call ended because the leader, or the way to it, is gone, or because it does not lead any more.
+/// Whether a call ended because the leader, or the way to it, is gone, or because it does not lead
+/// any more.
 fn is_gone(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Unknown)
 }

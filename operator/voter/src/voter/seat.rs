@@ -1,8 +1,9 @@
 //! This member's seat in the quorum, if it has an address at which others reach it.
 //!
-//! A seat is a number that belongs to one volume for ever: the log index of the `Volunteer` command that asked for it.
-//! The replica of a seat is created right after the answer and nowhere else. A member whose replica is gone therefore
-//! asks for a new seat. An empty replica under an old number could elect a second leader (docs/adr/0003).
+//! A seat is a number that belongs to one volume for ever: the log index of the `Volunteer` command
+//! that asked for it. The replica of a seat is created right after the answer and nowhere else. A
+//! member whose replica is gone therefore asks for a new seat. An empty replica under an old number
+//! could elect a second leader (docs/adr/0003).
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -80,7 +81,9 @@ pub struct SeatKeeper {
     pub ledger: watch::Sender<Option<Ledger>>,
     /// Publishes why the ledger is not open; `None` while it is, and where there is none.
     pub problem: watch::Sender<Option<String>>,
-    /// Publishes the seat whose replica is an older copy, until a new replica has the state. The older replica must not vote, but the ledger can be recovered from it if no other voter is left.
+    /// Publishes the seat whose replica is an older copy, until a new replica has the state. The
+    /// older replica must not vote, but the ledger can be recovered from it if no other voter is
+    /// left.
     pub older: watch::Sender<Option<NodeId>>,
     /// A seat that the ledger gave to this process and whose replica was not opened yet.
     pub given: Option<NodeId>,
@@ -89,7 +92,10 @@ pub struct SeatKeeper {
 impl SeatKeeper {
     /// Serves the seat that this volume has, or asks for one, until `stop`.
     ///
-    /// An error that ends the seat earlier, such as a full disk, is logged and reported by the readiness probe, and the seat is opened again. Meanwhile this member stays a host, through other voters. The process does not exit, because a process that could not restart would not stop its `Single` workloads when its lease expires (docs/adr/0019).
+    /// An error that ends the seat earlier, such as a full disk, is logged and reported by the
+    /// readiness probe, and the seat is opened again. Meanwhile this member stays a host, through
+    /// other voters. The process does not exit, because a process that could not restart would not
+    /// stop its `Single` workloads when its lease expires (docs/adr/0019).
     #[must_use]
     pub fn keep(mut self, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
@@ -175,7 +181,9 @@ impl SeatKeeper {
         }
     }
 
-    /// Requests a seat and opens its replica. Returns `None` at `stop`, or if this member is to recover the ledger alone. While the disk rejects writes, the first assigned seat is retried, because each request adds an entry to the ledger.
+    /// Requests a seat and opens its replica. Returns `None` at `stop`, or if this member is to
+    /// recover the ledger alone. While the disk rejects writes, the first assigned seat is retried,
+    /// because each request adds an entry to the ledger.
     async fn new_seat(
         &mut self,
         stop: &CancellationToken,
@@ -207,7 +215,8 @@ impl SeatKeeper {
         }
     }
 
-    /// Runs the voter's tasks until `stop`, until a task ends, or until the membership's heir or succession differs from `now`.
+    /// Runs the voter's tasks until `stop`, until a task ends, or until the membership's heir or
+    /// succession differs from `now`.
     async fn serve_until(
         &self,
         ledger: &Ledger,
@@ -272,7 +281,8 @@ impl SeatKeeper {
         Ok(ledger)
     }
 
-    /// Starts the voter's tasks, such as its listener, the leader's loop and the changes of the voters.
+    /// Starts the voter's tasks, such as its listener, the leader's loop and the changes of the
+    /// voters.
     async fn serve(
         &self,
         ledger: &Ledger,

@@ -40,16 +40,19 @@ use super::{
 };
 use crate::replicate::propose::ProposeError;
 
-/// Messages buffered for a member. When the buffer is full the session waits; meanwhile several updates of the slice are coalesced.
+/// Messages buffered for a member. When the buffer is full the session waits; meanwhile several
+/// updates of the slice are coalesced.
 pub(super) const BUFFER: usize = 64;
 
 /// The messages from the voter to the member.
 pub(super) type DownStream = BoxStream<'static, Result<Down, Status>>;
 
-/// Commands of one member waiting for the ledger. A member has one in flight, so a full queue shows a broken client.
+/// Commands of one member waiting for the ledger. A member has one in flight, so a full queue shows
+/// a broken client.
 const COMMANDS: usize = 8;
 
-/// Questions of one member waiting for an answer. One more question ends the stream, because a well-behaved operator asks fewer at a time.
+/// Questions of one member waiting for an answer. One more question ends the stream, because a
+/// well-behaved operator asks fewer at a time.
 const QUESTIONS: usize = 8;
 
 /// The operator that opens a stream.
@@ -60,7 +63,8 @@ pub(super) struct Attaching {
     pub(super) role: Role,
     /// The data that the operator already has from earlier streams.
     pub(super) known: Known,
-    /// The voter that relays the stream, if that voter may send the stream's heartbeats separately in a batch.
+    /// The voter that relays the stream, if that voter may send the stream's heartbeats separately
+    /// in a batch.
     pub(super) relayed: Option<RelayedAs>,
 }
 
@@ -104,7 +108,8 @@ async fn run(
     up: ReceiverStream<Up>,
     down: mpsc::Sender<Result<Down, Status>>,
 ) -> Status {
-    // Everything committed before this term must be applied before a member receives a slice of the state.
+    // Everything committed before this term must be applied before a member receives a slice of the
+    // state.
     if let Err(error) = leader.ledger.confirm_leadership().await {
         return unavailable(&error);
     }
@@ -220,7 +225,8 @@ impl Session {
             Role::Standby => leader.change_standing(|it| it.stands_by(name, false)),
         }
         if let Some(relayed) = &self.relayed {
-            // A relay that has restarted reuses its stream numbers, so remove only this session's entry.
+            // A relay that has restarted reuses its stream numbers, so remove only this session's
+            // entry.
             let mut streams = leader.relayed.lock();
             if streams
                 .get(relayed)
@@ -232,8 +238,8 @@ impl Session {
         leader.feed.leave(name);
     }
 
-    /// Handles heartbeats and reports. Commands go to a task of their own, so that a slow ledger does not delay a
-    /// heartbeat.
+    /// Handles heartbeats and reports. Commands go to a task of their own, so that a slow ledger
+    /// does not delay a heartbeat.
     async fn listen(
         &self,
         mut up: ReceiverStream<Up>,
@@ -297,8 +303,9 @@ impl Session {
         Status::cancelled("the member ended the stream")
     }
 
-    /// Changes this member's reports, if this is the newest stream of its active operator. That operator sends only differences, so a change
-    /// by a standby or by a replaced stream would stay for good.
+    /// Changes this member's reports, if this is the newest stream of its active operator. That
+    /// operator sends only differences, so a change by a standby or by a replaced stream would stay
+    /// for good.
     fn change_reports(&self, change: impl FnOnce(&mut Standing)) {
         if self.role == Role::Standby {
             return;
@@ -357,7 +364,8 @@ impl Session {
         Ok(())
     }
 
-    /// Stores a capacity report. After an invalid report the member counts as never full, because ending its stream would cost the member its lease.
+    /// Stores a capacity report. After an invalid report the member counts as never full, because
+    /// ending its stream would cost the member its lease.
     fn capacity(&self, measured: &[u8]) {
         let capacity = match measured {
             [] => None,
@@ -372,7 +380,8 @@ impl Session {
         self.leader.set_capacity(&self.name, capacity);
     }
 
-    /// Proposes one command after the other: a member's sequence numbers must reach the log in order.
+    /// Proposes one command after the other: a member's sequence numbers must reach the log in
+    /// order.
     async fn execute(&self, mut commands: mpsc::Receiver<Proposal>) -> Status {
         while let Some(Proposal { ticket, command }) = commands.recv().await {
             let signed: SignedCommand = match serde_json::from_slice(&command) {
@@ -393,7 +402,8 @@ impl Session {
             };
             let outcome = match self.leader.ledger.propose(signed).await {
                 Ok(outcome) => serde_json::to_vec(&outcome).unwrap_or_default(),
-                // Whether the command was committed is unknown. The member sends it again with the same number.
+                // Whether the command was committed is unknown. The member sends it again with the
+                // same number.
                 Err(error) => return unavailable(&error),
             };
             if let Err(status) = self
@@ -406,7 +416,8 @@ impl Session {
         std::future::pending().await
     }
 
-    /// Answers several requests at once until the stream ends, so that a slow request delays no other.
+    /// Answers several requests at once until the stream ends, so that a slow request delays no
+    /// other.
     async fn answer_each<A: Serialize, F: Future<Output = A>>(
         &self,
         requests: mpsc::Receiver<Question>,
@@ -429,7 +440,8 @@ impl Session {
             .unwrap_or_else(|| Status::cancelled("the member ended the stream"))
     }
 
-    /// Answers one question after the other, in a task of its own: an answer may take as long as a full plan.
+    /// Answers one question after the other, in a task of its own: an answer may take as long as a
+    /// full plan.
     async fn answer(&self, mut questions: mpsc::Receiver<Question>) -> Status {
         while let Some(Question { ticket, question }) = questions.recv().await {
             let (leader, asker) = (self.leader.clone(), self.name.clone());
@@ -484,7 +496,8 @@ impl Session {
     }
 }
 
-/// Keeps only the reports about workloads that `member` has to run, keep ready or remove, and truncates them as hosts do. Other reports would only fill the leader's memory.
+/// Keeps only the reports about workloads that `member` has to run, keep ready or remove, and
+/// truncates them as hosts do. Other reports would only fill the leader's memory.
 fn expected(
     state: &State,
     member: &MemberName,

@@ -1,4 +1,5 @@
-//! The voter's side of members' streams: receives heartbeats and commands, sends acknowledgements, outcomes and slices.
+//! The voter's side of members' streams: receives heartbeats and commands, sends acknowledgements,
+//! outcomes and slices.
 //!
 //! ```text
 //!  Attach ──► is this node the leader? ──yes──► session: concurrent jobs on one stream, such as
@@ -8,9 +9,9 @@
 //!                  relay to the leader
 //! ```
 //!
-//! Guarantees: a heartbeat is acknowledged only while this node leads and a quorum answers it. A session ends when the
-//! term ends or when its member is revoked. A relay changes nothing and decides nothing: commands are signed by the
-//! member. Only voters may relay.
+//! Guarantees: a heartbeat is acknowledged only while this node leads and a quorum answers it. A
+//! session ends when the term ends or when its member is revoked. A relay changes nothing and
+//! decides nothing: commands are signed by the member. Only voters may relay.
 
 use std::{sync::Arc, time::Duration};
 
@@ -69,7 +70,8 @@ pub(super) struct Sessions {
 
     /// Connections to the leader.
     pub(super) peers: Arc<Peers>,
-    /// The slice of this voter's own member. It lists the current voters even if this replica no longer receives entries.
+    /// The slice of this voter's own member. It lists the current voters even if this replica no
+    /// longer receives entries.
     pub(super) slice: watch::Receiver<Option<Arc<Slice>>>,
     /// The heartbeats that this voter relays.
     pub(super) batches: Batches,
@@ -123,8 +125,8 @@ impl Sessions {
         relayed.map_err(|status| self.elsewhere(status))
     }
 
-    /// The member whose stream this is: the caller, or, if the caller is a relaying voter, the member named in Hello.
-    /// Also whether the stream is relayed.
+    /// The member whose stream this is: the caller, or, if the caller is a relaying voter, the
+    /// member named in Hello. Also whether the stream is relayed.
     fn identify(&self, caller: PublicKey, hello: &Hello) -> Result<(PublicKey, bool), Status> {
         if hello.federation != self.ledger().federation().0 {
             return Err(Status::permission_denied(
@@ -144,8 +146,8 @@ impl Sessions {
         } else {
             caller
         };
-        // A replica that lags behind may not have the newest member yet, so only the leader checks; a relay leaves the
-        // check to it.
+        // A replica that lags behind may not have the newest member yet, so only the leader checks;
+        // a relay leaves the check to it.
         if self.ledger().leadership().borrow().is_self {
             self.ledger().read(|state| {
                 admitted(state, &member)?;
@@ -205,7 +207,9 @@ impl Sessions {
         Ok(down.inspect(move |_| _ = &ends).boxed())
     }
 
-    /// Adds the current voters to `status`, so that the caller can ask them instead. Otherwise a member that knows only former voters would ask those forever, because their replicas no longer receive the changes.
+    /// Adds the current voters to `status`, so that the caller can ask them instead. Otherwise a
+    /// member that knows only former voters would ask those forever, because their replicas no
+    /// longer receive the changes.
     fn elsewhere(&self, status: Status) -> Status {
         let slice = self.slice.borrow().clone();
         let voters = slice.map(|slice| voters_of(&slice, Some(&self.key())));
@@ -253,7 +257,8 @@ impl Sessions {
         let ledger = self.ledger();
         let check = || ledger.read(|state| precheck(state, &ledger.federation(), &signed));
         if check().is_err() {
-            // A leader that has just begun may not have applied the invitation yet, and a deposed leader may never get it.
+            // A leader that has just begun may not have applied the invitation yet, and a deposed
+            // leader may never get it.
             let confirmed = ledger.confirm_leadership().await;
             confirmed.map_err(|error| unavailable(&error))?;
         }
@@ -407,12 +412,14 @@ impl LocalVoter for OwnVoter {
     }
 }
 
-/// A member's messages as they arrive. A broken stream ends without an error: the member opens another.
+/// A member's messages as they arrive. A broken stream ends without an error: the member opens
+/// another.
 fn received(mut stream: Streaming<Up>) -> ReceiverStream<Up> {
     let (sender, receiver) = mpsc::channel(BUFFER);
     tokio::spawn(async move {
         loop {
-            // A refused caller may keep its side open, and the stream stays in memory as long as this task runs.
+            // A refused caller may keep its side open, and the stream stays in memory as long as
+            // this task runs.
             let message = tokio::select! {
                 () = sender.closed() => return,
                 message = stream.message() => message,

@@ -1,4 +1,5 @@
-//! Sends each member its slice of the ledger: first the whole slice, then differences. Also sends the proofs of the checkpoints that a majority has signed.
+//! Sends each member its slice of the ledger: first the whole slice, then differences. Also sends
+//! the proofs of the checkpoints that a majority has signed.
 //!
 //! ```text
 //!  entry applied ─┐                      ┌─ concerned: at once ─────────┐
@@ -6,7 +7,10 @@
 //!  report heard  ─┘   (one task)         └─ others: with the next round ┘   (each session)
 //! ```
 //!
-//! A change costs nothing for the members that it does not concern. They get it in a batch with other changes, after a delay that grows with the number of members: by default within a quarter of a second, and within ten seconds with 10,000 members. That batch is serialized once for all of them.
+//! A change costs nothing for the members that it does not concern. They get it in a batch with
+//! other changes, after a delay that grows with the number of members: by default within a quarter
+//! of a second, and within ten seconds with 10,000 members. That batch is serialized once for all
+//! of them.
 
 use std::{convert::Infallible, iter, sync::Arc, time::Duration};
 
@@ -39,7 +43,8 @@ pub(super) async fn publish(leader: Arc<LeaderState>, term: u64) {
         standing.mark_unchanged();
         let concerned = slices.advance(leader.ledger.state(), leader.standing());
         leader.feed.publish(&slices, &concerned);
-        // Half of the delay passes before the round begins, and the members' turns are spread over the other half.
+        // Half of the delay passes before the round begins, and the members' turns are spread over
+        // the other half.
         let half = patience(slices.state()) / 2;
         let due = *round.get_or_insert_with(|| Instant::now() + half);
         let changed = async {
@@ -89,7 +94,8 @@ fn messages(pieces: Vec<Bytes>) -> impl Iterator<Item = down::Message> {
 }
 
 impl Session {
-    /// Sends the whole slice, then differences, as fast as the member reads them. Omits the data in `known`.
+    /// Sends the whole slice, then differences, as fast as the member reads them. Omits the data in
+    /// `known`.
     pub(super) async fn push_slices(&self, known: Known) -> Status {
         match self.follow_slices(known).await {
             Ok(never) => match never {},
@@ -99,7 +105,8 @@ impl Session {
 
     async fn follow_slices(&self, known: Known) -> Result<Infallible, Status> {
         let mut reader = self.leader.feed.reader(&self.name);
-        // The first slice must contain all entries that were committed before this term. This replica has applied them by now.
+        // The first slice must contain all entries that were committed before this term. This
+        // replica has applied them by now.
         let least = self.leader.ledger.read(|state| state.index);
         let is_ready = |newest: &Option<Arc<Slices>>| {
             newest
@@ -115,7 +122,8 @@ impl Session {
         loop {
             let slices = reader.next().await.map_err(stopping)?;
             let slices = slices.ok_or_else(no_leader)?;
-            // Skip a round that is no newer than the last update: a change that concerned the member may have come first.
+            // Skip a round that is no newer than the last update: a change that concerned the
+            // member may have come first.
             if slices.number() > number {
                 let now = self.slice(&slices)?;
                 let pieces = slices.difference((&told, number), &now);
@@ -138,7 +146,8 @@ impl Session {
         slice.ok_or_else(|| revoked(&self.name))
     }
 
-    /// Sends the member's proof for the newest signed checkpoint, and again for each new checkpoint.
+    /// Sends the member's proof for the newest signed checkpoint, and again for each new
+    /// checkpoint.
     pub(super) async fn push_proofs(&self) -> Status {
         let mut proven = self.leader.ledger.proven();
         loop {

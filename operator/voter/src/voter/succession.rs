@@ -1,4 +1,5 @@
-//! Recovers the ledger with this member as its only voter, after the member's owner has decided that a majority will not return (docs/adr/0026).
+//! Recovers the ledger with this member as its only voter, after the member's owner has decided
+//! that a majority will not return (docs/adr/0026).
 
 use anyhow::{Context, ensure};
 use hanse_core::{
@@ -15,7 +16,9 @@ use crate::replicate::{
 };
 
 impl SeatKeeper {
-    /// Recovers the ledger from the replica that the membership names as its heir, if any. A failed attempt is repeated from the old replica, which stays unchanged. The failed attempt's replica is deleted first, because it would be mistaken for this member's seat.
+    /// Recovers the ledger from the replica that the membership names as its heir, if any. A failed
+    /// attempt is repeated from the old replica, which stays unchanged. The failed attempt's
+    /// replica is deleted first, because it would be mistaken for this member's seat.
     pub(super) fn go_on_alone(&self) -> anyhow::Result<()> {
         let membership = self.membership.now();
         if let Some(begun) = membership.begun {
@@ -72,7 +75,8 @@ impl SeatKeeper {
         Ok(())
     }
 
-    /// The seat whose replica this volume holds, in the ledger that this member follows. If it holds several, the newest.
+    /// The seat whose replica this volume holds, in the ledger that this member follows. If it
+    /// holds several, the newest.
     pub(super) fn stored_node(&self) -> anyhow::Result<Option<NodeId>> {
         let newest = self.replicas().newest(self.first_index());
         newest.context("failed to look for replicas of the ledger")
@@ -84,7 +88,9 @@ impl SeatKeeper {
         succession.map_or(0, |it| it.index)
     }
 
-    /// Deletes a restored backup once this replica has the state; a new replica is empty until the leader sends the state. Once this replica votes, deletes the replicas of former seats except the most recent, which may hold entries that were lost with a majority.
+    /// Deletes a restored backup once this replica has the state; a new replica is empty until the
+    /// leader sends the state. Once this replica votes, deletes the replicas of former seats except
+    /// the most recent, which may hold entries that were lost with a majority.
     pub(super) async fn forget_former(&self, node: NodeId, ledger: &Ledger) {
         if !comes_to(ledger, |state| state.federation.is_some()).await {
             return;

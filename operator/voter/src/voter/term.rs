@@ -40,7 +40,8 @@ impl Leader {
         &self.state.ledger
     }
 
-    /// Whether this voter's own member's newest slice lists a standby operator of the member that votes as `node`.
+    /// Whether this voter's own member's newest slice lists a standby operator of the member that
+    /// votes as `node`.
     pub(super) fn knew_standby(&self, node: NodeId) -> bool {
         let state = self.ledger().state();
         let Some((member, _)) = state.member_at(node) else {
@@ -112,7 +113,9 @@ impl<'a> Term<'a> {
         self.fence().await?;
         self.settle().await?;
         self.raise().await?;
-        // Early in a term, members have not yet reported their workloads and capacities, and a plan would overfill them. `is_early` is read before the suspects, because the heartbeat that ends the wait can also end a suspicion. That heartbeat starts another pass.
+        // Early in a term, members have not yet reported their workloads and capacities, and a plan
+        // would overfill them. `is_early` is read before the suspects, because the heartbeat that
+        // ends the wait can also end a suspicion. That heartbeat starts another pass.
         let now = self.leader.state.now();
         let is_early = self.leader.state.lessor(|lessor| lessor.is_early(now));
         self.suspect().await;
@@ -132,7 +135,9 @@ impl<'a> Term<'a> {
         if !is_due {
             return Ok(());
         }
-        // A deposed leader must not expire a lease, and this call fails on a deposed leader. If a majority does not answer in time, the next pass retries: the deadlines stay as they are, and a heartbeat that arrives meanwhile counts.
+        // A deposed leader must not expire a lease, and this call fails on a deposed leader. If a
+        // majority does not answer in time, the next pass retries: the deadlines stay as they are,
+        // and a heartbeat that arrives meanwhile counts.
         let confirmed = self.leader.ledger().confirm_leadership().await;
         let was_confirmed = std::mem::replace(&mut self.confirmed, confirmed.is_ok());
         if let Err(error) = confirmed {
@@ -141,7 +146,8 @@ impl<'a> Term<'a> {
             }
             return Ok(());
         }
-        // Use the time from before that call, because this process may have been paused during the call.
+        // Use the time from before that call, because this process may have been paused during the
+        // call.
         let due = self.leader.state.lessor(|lessor| lessor.due(now));
         if due.is_empty() {
             return Ok(());
@@ -213,8 +219,8 @@ impl<'a> Term<'a> {
         }
     }
 
-    /// Proposes `SettleTimings` once no lease of the former, longer duration can still be held. From then on the
-    /// federation computes with the shorter lease.
+    /// Proposes `SettleTimings` once no lease of the former, longer duration can still be held.
+    /// From then on the federation computes with the shorter lease.
     async fn settle(&mut self) -> Result<(), ProposeError> {
         let now = self.leader.state.now();
         match self.leader.state.lessor(|lessor| lessor.settled(now)) {
@@ -226,7 +232,8 @@ impl<'a> Term<'a> {
         }
     }
 
-    /// Updates the set of silent members. A member is added only while a majority answers, because all members seem silent to a leader that is cut off.
+    /// Updates the set of silent members. A member is added only while a majority answers, because
+    /// all members seem silent to a leader that is cut off.
     async fn suspect(&mut self) {
         let now = self.leader.state.now();
         let silent = self.leader.state.away(now);
@@ -263,7 +270,8 @@ impl<'a> Term<'a> {
             .change_standing(|standing| standing.suspects = suspects);
     }
 
-    /// Records the voters whose replicas do not answer. Skips the start of a term, when no voter has answered yet.
+    /// Records the voters whose replicas do not answer. Skips the start of a term, when no voter
+    /// has answered yet.
     fn note_voters(&self) {
         let state = &self.leader.state;
         if state.now().saturating_sub(self.began) < SILENT_VOTER_AFTER {
@@ -373,7 +381,8 @@ impl<'a> Term<'a> {
         Ok(())
     }
 
-    /// Proposes a decision, unless the ledger has just rejected the same one. Returns whether the ledger accepted it.
+    /// Proposes a decision, unless the ledger has just rejected the same one. Returns whether the
+    /// ledger accepted it.
     async fn propose(&mut self, command: Command) -> Result<bool, ProposeError> {
         let now = self.leader.state.now();
         if !self.rejected.is_due(&command, now) {
@@ -397,7 +406,8 @@ impl<'a> Term<'a> {
             Outcome::Rejected { rejection } => {
                 warn!(reason = %rejection, "the ledger rejected a decision of the leader");
 
-                // The rejected decision is an entry of the log and wakes this loop, which would decide the same at once.
+                // The rejected decision is an entry of the log and wakes this loop, which would
+                // decide the same at once.
                 if matches!(rejection, Rejection::OutOfSequence { .. }) {
                     self.proposed = Proposed::default();
                 } else {

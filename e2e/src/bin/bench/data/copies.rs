@@ -1,8 +1,8 @@
-//! Copies a volume with two mover processes on loopback, and with rsync and restic on the same disk: first whole, then without a change,
-//! and then after a small change.
+//! Copies a volume with two mover processes on loopback, and with rsync and restic on the same
+//! disk: first whole, then without a change, and then after a small change.
 //!
-//! The mover's time includes the transfer and the restore into the follower's volume. So restic backs up and restores too, and the times of
-//! rsync and restic include a `sync`.
+//! The mover's time includes the transfer and the restore into the follower's volume. So restic
+//! backs up and restores too, and the times of rsync and restic include a `sync`.
 
 use std::{
     fs,
@@ -25,7 +25,8 @@ use crate::{rounded, usage::cpu_of};
 
 const PAGE_BYTES: usize = 8 << 10;
 
-/// The copies without a change before the measured copy. A follower trusts a directory from the second copy after its last change.
+/// The copies without a change before the measured copy. A follower trusts a directory from the
+/// second copy after its last change.
 const WARM_UPS: usize = 2;
 
 /// The files of a volume.
@@ -132,7 +133,8 @@ async fn measure(operator: &Path, work: &Path, shape: Shape) -> Result<Value> {
     }))
 }
 
-/// As between two machines, rsync sends only the changed blocks. It writes them in place, as the mover does.
+/// As between two machines, rsync sends only the changed blocks. It writes them in place, as the
+/// mover does.
 const RSYNC: &str = "rsync --archive --delete --inplace --no-whole-file data ../../rsync";
 const RESTIC: &str =
     "restic --quiet --repo=../../restic --cache-dir=../../cache --password-file=../../password";
@@ -166,7 +168,8 @@ impl Pair {
         movers.map(|mover| cpu_of(id_of(mover)?)).sum()
     }
 
-    /// The seconds for a backup and a restore of the changed files. `--overwrite` needs restic 0.17.
+    /// The seconds for a backup and a restore of the changed files. `--overwrite` needs restic
+    /// 0.17.
     async fn restic(&self) -> Result<f64> {
         let restore = "restore latest --target=../../restored --overwrite=if-changed";
         let script = format!("{RESTIC} backup data && {RESTIC} {restore}");

@@ -63,7 +63,8 @@ impl Pair {
     /// With default tuning, which includes the resumption of TLS sessions.
     pub(super) async fn of_haproxy(directory: &Path, backend: SocketAddr) -> Result<Self> {
         let [listen, port] = free_ports().await?;
-        // Version 1 of PKCS #8 (RFC 8410): OpenSSL 3.0 cannot read the version that rcgen generates.
+        // Version 1 of PKCS #8 (RFC 8410): OpenSSL 3.0 cannot read the version that rcgen
+        // generates.
         let document = [
             hex::decode("302e020100300506032b657004220420")?,
             vec![7; 32],

@@ -158,8 +158,8 @@ pub async fn mistakes() -> Result<Report> {
     admin.end().await
 }
 
-/// A new install replaces the password in a held source, and the administrator then deletes the workload. The application has to return
-/// with the password of its data.
+/// A new install replaces the password in a held source, and the administrator then deletes the
+/// workload. The application has to return with the password of its data.
 pub async fn deletion_after_a_new_install() -> Result<Report> {
     let mut admin = Box::pin(Administrator::start(None)).await?;
     for (name, shape) in [("own", OWN), ("guest", GUEST)] {
@@ -175,8 +175,8 @@ pub async fn deletion_after_a_new_install() -> Result<Report> {
     admin.end().await
 }
 
-/// Two releases get no fences: a disruption budget forbids one restart, and the other pods reach no operator. Both run on in their
-/// source alone, also without operators, and can leave.
+/// Two releases get no fences: a disruption budget forbids one restart, and the other pods reach no
+/// operator. Both run on in their source alone, also without operators, and can leave.
 pub async fn missing_fences() -> Result<Report> {
     const REFUSE: &str = "PREROUTING -t raw -p tcp --dport 7444 -s 10.244.0.0/16 -j DROP";
     let mut admin = Box::pin(Administrator::start(None)).await?;
@@ -225,7 +225,8 @@ pub async fn missing_fences() -> Result<Report> {
 }
 
 impl Release {
-    /// Federates the release, and waits until its copy is current and `Protected` names the `obstacle`. Its pod has to stay meanwhile.
+    /// Federates the release, and waits until its copy is current and `Protected` names the
+    /// `obstacle`. Its pod has to stay meanwhile.
     async fn install_without_fences(&mut self, fleet: &RealFleet, obstacle: &str) -> Result<()> {
         self.install(fleet).await?;
         let before = ready_pods(fleet, HOME, &self.name).await?;

@@ -1,4 +1,5 @@
-//! The three clusters, and the parts of a cloud that they need: volumes, and a controller that makes Secrets.
+//! The three clusters, and the parts of a cloud that they need: volumes, and a controller that
+//! makes Secrets.
 
 use std::{
     convert::Infallible,
@@ -33,7 +34,8 @@ const OWNERS: [&str; 3] = ["amber", "amber", "daugava"];
 const VALUES: &str = r#"--set rbac.sources=true,gateway.enabled=true,gateway.replicas=1 \
     --set-json 'rbac.extraKinds=[{"apiGroups": ["secrets.example.com"], "resources": ["encryptedsecrets"]}]'"#;
 
-/// More volumes than one round uses in a cluster: six releases that each get three claims twice, with stores and controls.
+/// More volumes than one round uses in a cluster: six releases that each get three claims twice,
+/// with stores and controls.
 const SPARE_VOLUMES: usize = 110;
 
 const ENCRYPTED_SECRETS: &str = "/apis/secrets.example.com/v1/encryptedsecrets";
@@ -111,7 +113,8 @@ pub(super) async fn get(machine: &Machine, path: &str) -> Result<Value> {
     Ok(answer.error_for_status()?.json().await?)
 }
 
-/// Starts the proxy that [`get`] uses. It ends with the machine's power. A kubectl for each look would take a quarter of two cores.
+/// Starts the proxy that [`get`] uses. It ends with the machine's power. A kubectl for each look
+/// would take a quarter of two cores.
 pub(super) async fn start_proxy(machine: &Machine) -> Result<()> {
     let start = format!(
         "rm -f {API_SOCKET}; ../bin/kubectl --kubeconfig=admin.kubeconfig proxy --unix-socket={API_SOCKET} >logs/proxy.log 2>&1 &"
@@ -139,7 +142,8 @@ pub(super) async fn provide_volumes(fleet: &RealFleet) -> Result<()> {
     Ok(())
 }
 
-/// Makes a Secret for each `EncryptedSecret` in each cluster that has power. Runs until it is dropped.
+/// Makes a Secret for each `EncryptedSecret` in each cluster that has power. Runs until it is
+/// dropped.
 pub(super) async fn make_secrets(fleet: &RealFleet) -> Infallible {
     let mut passes = interval(RECONCILE_EVERY);
     passes.set_missed_tick_behavior(MissedTickBehavior::Delay);

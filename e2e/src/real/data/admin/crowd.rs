@@ -1,4 +1,5 @@
-//! The time until a Helm release with a claim is `Protected`, alone and among many releases that are federated at once.
+//! The time until a Helm release with a claim is `Protected`, alone and among many releases that
+//! are federated at once.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::{
     real::RealFleet,
 };
 
-/// With fences, each mover requests a tenth of a core, and twenty movers would not fit into a node with two cores.
+/// With fences, each mover requests a tenth of a core, and twenty movers would not fit into a node
+/// with two cores.
 const UNFENCED: Shape = Shape {
     is_fenced: false,
     ..OWN

@@ -1,4 +1,5 @@
-//! The faults. Each begins while all releases are protected, hits all of them, and ends with its repair.
+//! The faults. Each begins while all releases are protected, hits all of them, and ends with its
+//! repair.
 
 use std::time::Duration;
 
@@ -29,9 +30,11 @@ const OPERATORS: &str = "kubectl -n hanse-system scale statefulset/hanse deploym
 pub(super) enum Fault {
     PowerLoss(&'static str),
     AbsentOperators,
-    /// The first cluster loses power. Before it returns, the owner's other cluster takes over the releases that it runs, and upgrades them.
+    /// The first cluster loses power. Before it returns, the owner's other cluster takes over the
+    /// releases that it runs, and upgrades them.
     LongOutage,
-    /// The first cluster loses power after an upgrade of each release, and returns with its etcd from before the upgrades.
+    /// The first cluster loses power after an upgrade of each release, and returns with its etcd
+    /// from before the upgrades.
     RestoredSource,
 }
 
@@ -93,8 +96,8 @@ impl Administrator {
         .await
     }
 
-    /// Waits for a moment in which all releases are protected, because an application may be on its way back to its source. Returns the
-    /// releases that run in `member`.
+    /// Waits for a moment in which all releases are protected, because an application may be on its
+    /// way back to its source. Returns the releases that run in `member`.
     async fn await_protection(&self, member: &str) -> Result<Vec<String>> {
         let hit = await_condition("all releases are protected", SOON, async || {
             let mut hit = Vec::new();
@@ -142,7 +145,8 @@ impl Administrator {
         Ok(())
     }
 
-    /// Fenced applications stop meanwhile, so only the rule that a `Single` never runs twice is judged.
+    /// Fenced applications stop meanwhile, so only the rule that a `Single` never runs twice is
+    /// judged.
     async fn remove_operators(&mut self) -> Result<()> {
         let seconds = ABSENCE.as_secs();
         let script = format!("{OPERATORS} --replicas=0; sleep {seconds}; {OPERATORS} --replicas=1");

@@ -1,4 +1,5 @@
-//! One release with its control: the administrator's expectations, the commands so far, and the ways to look at the clusters.
+//! One release with its control: the administrator's expectations, the commands so far, and the
+//! ways to look at the clusters.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,14 +21,16 @@ use crate::real::{
     data::{HOME, MEMBERS, writes::now_ms},
 };
 
-/// The notes in each claim. A note is the time at which its write began, in milliseconds since 1970.
+/// The notes in each claim. A note is the time at which its write began, in milliseconds
+/// since 1970.
 pub(super) type Notes = BTreeMap<String, BTreeSet<u64>>;
 
 pub(super) struct Release {
     /// The name of the Helm release, of its namespace and of its workload.
     pub(super) name: String,
     pub(super) shape: Shape,
-    /// The values of each revision that a rollback can reach, and last the present values. It is empty before the install.
+    /// The values of each revision that a rollback can reach, and last the present values. It is
+    /// empty before the install.
     pub(super) revisions: Vec<Values>,
     pub(super) source: &'static str,
     pub(super) is_pinned: bool,
@@ -228,7 +231,8 @@ impl Release {
         Ok(())
     }
 
-    /// Gives up the writes after a time that Hanse has named. Its times have whole seconds, and the write of a note takes a moment.
+    /// Gives up the writes after a time that Hanse has named. Its times have whole seconds, and the
+    /// write of a note takes a moment.
     pub(super) fn give_up_after(&mut self, time_ms: u64) {
         const WRITE_TAKES_MS: u64 = 3_000;
         for notes in self.written.values_mut() {
@@ -261,7 +265,8 @@ impl Release {
     }
 }
 
-/// Runs a script in each ready pod of the application in a namespace. Returns the output of each pod by its name.
+/// Runs a script in each ready pod of the application in a namespace. Returns the output of each
+/// pod by its name.
 async fn in_each_pod(
     fleet: &RealFleet,
     member: &str,
@@ -293,7 +298,8 @@ pub(super) async fn ready_pods(
     Ok(pods.iter().map(|pod| name_of(pod).to_owned()).collect())
 }
 
-/// Asks each ready pod of the application in a namespace for its version, its password and its notes.
+/// Asks each ready pod of the application in a namespace for its version, its password and its
+/// notes.
 pub(super) async fn servers(
     fleet: &RealFleet,
     member: &str,

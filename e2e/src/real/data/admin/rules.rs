@@ -1,11 +1,14 @@
 //! The four rules by which a release is judged.
 //!
-//! - **Data.** The primary has each acknowledged write that the control has, except the writes whose loss Hanse has reported. A claim or
-//!   a Secret that a person has deleted in the source is still in a follower.
-//! - **Service.** While the control runs, the application runs in the control's version, after one failover's time at most.
-//! - **Truth.** After `Protected`, a power loss brings the application up with its data. While `Protected` is false, the commands in its
-//!   message make it true.
-//! - **Leaving.** A deletion ends within two minutes, or names a command that ends it. Nothing of Hanse stays but kept copies.
+//! - **Data.** The primary has each acknowledged write that the control has, except the writes
+//!   whose loss Hanse has reported. A claim or a Secret that a person has deleted in the source is
+//!   still in a follower.
+//! - **Service.** While the control runs, the application runs in the control's version, after one
+//!   failover's time at most.
+//! - **Truth.** After `Protected`, a power loss brings the application up with its data. While
+//!   `Protected` is false, the commands in its message make it true.
+//! - **Leaving.** A deletion ends within two minutes, or names a command that ends it. Nothing of
+//!   Hanse stays but kept copies.
 
 use std::time::Duration;
 
@@ -24,7 +27,8 @@ use crate::{
     real::{RealFleet, data::HOME},
 };
 
-/// A failover without fences takes about a minute, and the pods of six releases then start on two cores.
+/// A failover without fences takes about a minute, and the pods of six releases then start on two
+/// cores.
 pub(super) const FAILOVER_WITHIN: Duration = Duration::from_secs(150);
 
 /// Two periods of the capture, with a margin for a busy machine.
@@ -99,7 +103,8 @@ impl Release {
         self.check_service(fleet).await
     }
 
-    /// Waits until the application runs wherever its status says, and then compares its data with the control's.
+    /// Waits until the application runs wherever its status says, and then compares its data with
+    /// the control's.
     pub(super) async fn check_service(&mut self, fleet: &RealFleet) -> Result<()> {
         let control = self.control();
         let plain = await_condition("the control runs", FAILOVER_WITHIN, async || {
@@ -126,7 +131,8 @@ impl Release {
         self.check_data(&running, &required).context("Data")
     }
 
-    /// The member that does not run the application has no pod of another version, and the source's controller has its Secret.
+    /// The member that does not run the application has no pod of another version, and the source's
+    /// controller has its Secret.
     async fn check_leftovers(&self, fleet: &RealFleet) -> Result<()> {
         let (idle, version) = (
             self.other_than(self.primary(fleet).await?),
@@ -151,7 +157,8 @@ impl Release {
         Ok(())
     }
 
-    /// The pods in a namespace, if they are as many as the values say, and all of the present version.
+    /// The pods in a namespace, if they are as many as the values say, and all of the present
+    /// version.
     pub(super) async fn all_servers(
         &self,
         fleet: &RealFleet,
@@ -267,7 +274,8 @@ impl Release {
         Ok((!is_current).then(|| format!("it lacks a standby, or {values:?}")))
     }
 
-    /// Whether the source's Secret no longer fits the data. The status shows that only after the next look at the source.
+    /// Whether the source's Secret no longer fits the data. The status shows that only after the
+    /// next look at the source.
     async fn has_replaced_password(&self, fleet: &RealFleet) -> Result<bool> {
         let Some(password) = self.password.as_ref().filter(|_| self.shape.has_data()) else {
             return Ok(false);
@@ -317,7 +325,8 @@ impl Release {
         bail!("{MAX_REMEDIES} commands have not helped: {last}")
     }
 
-    /// Waits until the workload is gone. With `allows_remedies`, the status may name commands for that.
+    /// Waits until the workload is gone. With `allows_remedies`, the status may name commands for
+    /// that.
     pub(super) async fn await_deletion(
         &mut self,
         fleet: &RealFleet,
@@ -339,7 +348,8 @@ impl Release {
         deleted.await.context("Leaving")
     }
 
-    /// After a deletion, the source has only the plain application, and the follower at most claims.
+    /// After a deletion, the source has only the plain application, and the follower at most
+    /// claims.
     pub(super) async fn check_departure(&self, fleet: &RealFleet) -> Result<()> {
         let left = await_condition("nothing of Hanse stays", DELETED_WITHIN, async || {
             for resource in ["pods", "configmaps", "secrets", "services"] {

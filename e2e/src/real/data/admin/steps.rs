@@ -1,4 +1,5 @@
-//! The administrator's ordinary work and mistakes. Each step runs its commands, and notes their meant effects in the [`Release`].
+//! The administrator's ordinary work and mistakes. Each step runs its commands, and notes their
+//! meant effects in the [`Release`].
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
@@ -140,7 +141,8 @@ impl Step {
         }
     }
 
-    /// Whether its commands return before Hanse has followed them, and leave the application in place.
+    /// Whether its commands return before Hanse has followed them, and leave the application in
+    /// place.
     fn is_quick(self) -> bool {
         matches!(
             self,
@@ -212,7 +214,8 @@ impl Release {
         )
     }
 
-    /// Gives the control the objects of the present values again. Hanse has other ways for the application.
+    /// Gives the control the objects of the present values again. Hanse has other ways for the
+    /// application.
     pub(super) async fn repair_control(&mut self, fleet: &RealFleet) -> Result<()> {
         self.revisions = vec![self.values()];
         let upgrade = self.helm_upgrade(self.values());
@@ -315,7 +318,8 @@ impl Release {
         Ok(())
     }
 
-    /// With `whenScaled: Delete`, fewer replicas are the owner's request to delete the notes of the other replicas.
+    /// With `whenScaled: Delete`, fewer replicas are the owner's request to delete the notes of the
+    /// other replicas.
     fn note_revision(&mut self, values: Values) {
         self.revisions.push(values);
         if let Storage::Templates {
@@ -382,7 +386,8 @@ impl Release {
         self.await_warning(fleet).await
     }
 
-    /// To be called before a mistake destroys the source's data. Returns the follower's notes, which have to outlast the mistake.
+    /// To be called before a mistake destroys the source's data. Returns the follower's notes,
+    /// which have to outlast the mistake.
     async fn rely_on_copy(&mut self, fleet: &RealFleet) -> Result<Notes> {
         let copy = self.notes_on_disk(fleet, self.follower()).await?;
         for (claim, notes) in &mut self.written {
@@ -409,7 +414,8 @@ impl Release {
         if is_primary || !self.shape.is_stateful_set() {
             self.await_warning(fleet).await?;
         } else {
-            // A held `StatefulSet` makes its claim again after its backoff, and the follower's mover then fills that claim.
+            // A held `StatefulSet` makes its claim again after its backoff, and the follower's
+            // mover then fills that claim.
             let noticed = await_condition("the claim is back", NOTICED_WITHIN, async || {
                 let claims = self.notes_on_disk(fleet, self.source).await?;
                 if claims.contains_key(&claim) {
@@ -501,7 +507,8 @@ impl Release {
         adopted.map(drop).context("Service")
     }
 
-    /// The new release generates another password, and may have empty claims. So the status has to lead back to the former release.
+    /// The new release generates another password, and may have empty claims. So the status has to
+    /// lead back to the former release.
     async fn reinstall(&mut self, fleet: &RealFleet) -> Result<()> {
         let copy = self.rely_on_copy(fleet).await?;
         let uninstall = format!("helm uninstall {} -n NS --wait --timeout=1m", self.name);
@@ -510,7 +517,8 @@ impl Release {
             .await?;
         self.revisions = vec![self.values()];
         if !self.shape.has_data() {
-            // Without data, the new password is welcome. The pods in another member read it with the next version.
+            // Without data, the new password is welcome. The pods in another member read it with
+            // the next version.
             self.password = None;
             return self.upgrade(fleet).await;
         }
@@ -518,7 +526,8 @@ impl Release {
         self.check_copy(fleet, &copy).await
     }
 
-    /// Makes the present primary the administrator's choice. Returns whether it is outside the source.
+    /// Makes the present primary the administrator's choice. Returns whether it is outside the
+    /// source.
     async fn stop_automatic_moves(&mut self, fleet: &RealFleet) -> Result<bool> {
         if !self.shape.has_data() || self.primary(fleet).await? == self.source {
             return Ok(false);
@@ -562,7 +571,8 @@ impl Release {
         let verb = if self.is_pinned { "unpin" } else { "pin" };
         let command = format!("kubectl hanse {verb} {0}/{0}", self.name);
         if self.run(fleet, self.source, &command).await.is_err() {
-            // A workload that returns to its source by itself has no host meanwhile, and `pin` asks to wait for the end of that move.
+            // A workload that returns to its source by itself has no host meanwhile, and `pin` asks
+            // to wait for the end of that move.
             let wait = format!(
                 "kubectl -n {0} wait fwl {0} --for=condition=Placed --timeout=1m",
                 self.name

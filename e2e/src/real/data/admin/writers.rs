@@ -1,4 +1,5 @@
-//! Watches the logs of all pods, to find a `Single` that runs in two clusters. The application logs a line each second.
+//! Watches the logs of all pods, to find a `Single` that runs in two clusters. The application logs
+//! a line each second.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,5 @@
-//! The blog of the long run: a Helm release in the owner's cluster, protected in place, with a follower at another owner.
+//! The blog of the long run: a Helm release in the owner's cluster, protected in place, with a
+//! follower at another owner.
 
 use anyhow::Result;
 

@@ -169,7 +169,8 @@ impl Drill {
         self.shell(member, &upgrade).await.map(drop)
     }
 
-    /// Uncordons each member whose drain has ended, and reverts an edit that was rolled back. Fails while any of these is under way.
+    /// Uncordons each member whose drain has ended, and reverts an edit that was rolled back. Fails
+    /// while any of these is under way.
     pub(super) async fn end_maintenance(&self) -> Result<()> {
         let get = "kubectl get fwl storefront -n shop -o jsonpath={.status.rollout.phase}";
         if self.shell(HOME, get).await? == "RolledBack" {

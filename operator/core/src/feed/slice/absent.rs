@@ -4,8 +4,9 @@ use super::{AssignedPlacement, PlacementPhase, PlacementReport};
 use crate::{command::Command, workload::Demands};
 
 impl AssignedPlacement {
-    /// The pods that the host reports as not created, because of a quota, a policy or a queue, grouped by their requests. They will need room, so
-    /// they count like pending pods. Uses the specification without verifying it.
+    /// The pods that the host reports as not created, because of a quota, a policy or a queue,
+    /// grouped by their requests. They will need room, so they count like pending pods. Uses the
+    /// specification without verifying it.
     #[must_use]
     pub fn absent_pods(&self, report: &PlacementReport) -> Demands {
         let is_stuck = matches!(

@@ -1,4 +1,5 @@
-//! The copies of a workload's data as its owner sees them, and whether a failover would keep the data.
+//! The copies of a workload's data as its owner sees them, and whether a failover would keep the
+//! data.
 
 use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
 use crate::{
@@ -63,7 +64,8 @@ impl OwnedWorkload {
         self.hosts.get(&self.lineage.as_ref()?.source)?.copy()
     }
 
-    /// Whether the primary has moved back to the member of `spec.source` and has not worked there, so that its volumes may be half restored.
+    /// Whether the primary has moved back to the member of `spec.source` and has not worked there,
+    /// so that its volumes may be half restored.
     #[must_use]
     pub fn is_returning_to_source(&self) -> bool {
         let Some((source, lineage)) = self.spec.source.as_ref().zip(self.lineage.as_ref()) else {
@@ -129,7 +131,8 @@ impl OwnedWorkload {
         self.records.as_ref()?.upgrade.as_ref()
     }
 
-    /// The member of `spec.source`, if it is to get the application back now. Without a host name, its clients have not moved.
+    /// The member of `spec.source`, if it is to get the application back now. Without a host name,
+    /// its clients have not moved.
     #[must_use]
     pub fn due_return(&self) -> Option<&MemberName> {
         let member = &self.spec.source.as_ref()?.member;
@@ -151,7 +154,8 @@ impl OwnedWorkload {
             .then_some(member)
     }
 
-    /// Whether the files in this standby wait for a person's decision, although `data.rejoin` is automatic.
+    /// Whether the files in this standby wait for a person's decision, although `data.rejoin` is
+    /// automatic.
     #[must_use]
     pub fn awaits_owner(&self, name: &MemberName) -> bool {
         self.hosts
@@ -170,8 +174,8 @@ impl OwnedWorkload {
             || copy.is_some_and(|copy| copy.has_diverged(self.source_copy()))
     }
 
-    /// Whether its primary is ready, or only waits for a follower. A primary that has lost its volumes is neither. The ledger knows no
-    /// reports, so it cannot check this.
+    /// Whether its primary is ready, or only waits for a follower. A primary that has lost its
+    /// volumes is neither. The ledger knows no reports, so it cannot check this.
     #[must_use]
     pub fn has_sound_primary(&self) -> bool {
         let source = self.lineage.as_ref().map(|lineage| &lineage.source);
@@ -185,7 +189,8 @@ impl OwnedWorkload {
             || self.source_copy().is_some_and(|copy| copy.commits_wait)
     }
 
-    /// Whether its primary is sound, and not only ready between two crashes. A database has readiness probes, and may need a follower at once.
+    /// Whether its primary is sound, and not only ready between two crashes. A database has
+    /// readiness probes, and may need a follower at once.
     #[must_use]
     pub fn has_proven_primary(&self) -> bool {
         self.has_sound_primary()
@@ -193,8 +198,9 @@ impl OwnedWorkload {
                 || self.source_copy().is_none_or(|copy| !copy.is_unproven))
     }
 
-    /// Whether `data.rejoin` replaces the data in this standby. Its files are saved first. A database with a quorum is not saved, so it
-    /// goes only if it cannot have an acknowledged write that the primary lacks.
+    /// Whether `data.rejoin` replaces the data in this standby. Its files are saved first. A
+    /// database with a quorum is not saved, so it goes only if it cannot have an acknowledged write
+    /// that the primary lacks.
     #[must_use]
     pub fn rejoins(&self, name: &MemberName) -> bool {
         if !self.spec.data.as_ref().is_some_and(|data| data.rejoins()) {
@@ -244,13 +250,15 @@ impl OwnedWorkload {
         due.map(|(name, host)| (name, host.epoch))
     }
 
-    /// The member without which a failover has to wait, because it may have the only copy of an acknowledged write.
+    /// The member without which a failover has to wait, because it may have the only copy of an
+    /// acknowledged write.
     #[must_use]
     pub fn sole_witness(&self) -> Option<&MemberName> {
         self.lineage.as_ref()?.quorum.as_ref()?.leaving.first()
     }
 
-    /// A follower of the synchronous set whose database does not answer, with the cause. A failover would wait for its position.
+    /// A follower of the synchronous set whose database does not answer, with the cause. A failover
+    /// would wait for its position.
     #[must_use]
     pub fn silent_witness(&self) -> Option<(&MemberName, &str)> {
         let mut names = self.lineage.as_ref()?.quorum.as_ref()?.names.iter();
@@ -268,7 +276,8 @@ impl OwnedWorkload {
         })
     }
 
-    /// The followers with a current copy, or else the objection to the first follower that could take over.
+    /// The followers with a current copy, or else the objection to the first follower that could
+    /// take over.
     pub fn protection(&self) -> Result<Vec<&MemberName>, Unprotected> {
         let source = self.lineage.as_ref().map(|lineage| lineage.source.clone());
         if let Some((source, cause)) =

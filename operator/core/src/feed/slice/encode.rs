@@ -1,4 +1,6 @@
-//! Serializes the leader's updates of slices to JSON. The lists of members are the same in all slices, so they are serialized once, and inserted between the parts that are specific to each member.
+//! Serializes the leader's updates of slices to JSON. The lists of members are the same in all
+//! slices, so they are serialized once, and inserted between the parts that are specific to each
+//! member.
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -10,13 +12,15 @@ use super::{
 };
 use crate::per_host::changed_keys;
 
-/// Both lists in an update, empty. The [`FederationView`](super::FederationView) before them never contains this text.
+/// Both lists in an update, empty. The [`FederationView`](super::FederationView) before them never
+/// contains this text.
 const NO_LISTS: &str = r#""members":{},"heard":{}"#;
 const MEMBERS: &str = r#""members":{"#;
 const HEARD: &str = r#"},"heard":{"#;
 
 impl Slices {
-    /// Begins a round in which all members read these slices. Changes to the lists of members are collected from here on.
+    /// Begins a round in which all members read these slices. Changes to the lists of members are
+    /// collected from here on.
     pub fn begin_round(&mut self) {
         self.recent = Recent {
             since: self.number,
@@ -24,7 +28,8 @@ impl Slices {
         };
     }
 
-    /// The update that begins a stream: `slice` without the rows that are `known`, as pieces of bytes.
+    /// The update that begins a stream: `slice` without the rows that are `known`, as pieces of
+    /// bytes.
     #[must_use]
     pub fn whole(&self, mut slice: Slice, known: &Known) -> Vec<Bytes> {
         let (lists, members) = self.members.rest(&known.members);
@@ -35,8 +40,9 @@ impl Slices {
         with_lists(&SliceUpdate::Whole { slice, parts }, lists)
     }
 
-    /// The update that turns `told`, the slice that a member has from the slices with this `number`, into `now`, one of these. Specifications
-    /// that stay the same are left out. Its bytes are in pieces; there are none if nothing is new.
+    /// The update that turns `told`, the slice that a member has from the slices with this
+    /// `number`, into `now`, one of these. Specifications that stay the same are left out. Its
+    /// bytes are in pieces; there are none if nothing is new.
     #[must_use]
     pub fn difference(&self, (told, number): (&Slice, u64), now: &Slice) -> Vec<Bytes> {
         let lists = if number >= self.recent.since {

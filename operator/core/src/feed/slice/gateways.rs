@@ -1,4 +1,5 @@
-//! The rows for members with a gateway: the Services and the other gateways of each tenant that they host.
+//! The rows for members with a gateway: the Services and the other gateways of each tenant that
+//! they host.
 
 use std::{collections::BTreeSet, sync::Arc};
 

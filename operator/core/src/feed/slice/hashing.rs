@@ -2,8 +2,9 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// The group of the row with this name among `count`: by FNV-1a (RFC 9923), which takes nanoseconds. Members and leaders of all builds
-/// must compute the same: a leader names groups whose rows a member keeps.
+/// The group of the row with this name among `count`: by FNV-1a (RFC 9923), which takes
+/// nanoseconds. Members and leaders of all builds must compute the same: a leader names groups
+/// whose rows a member keeps.
 pub(super) fn group(name: &str, count: usize) -> usize {
     let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)

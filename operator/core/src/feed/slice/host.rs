@@ -32,7 +32,8 @@ pub struct HostStanding {
 }
 
 impl HostStanding {
-    /// Whether the member is to run its part, and not only to have the objects ready or to remove them.
+    /// Whether the member is to run its part, and not only to have the objects ready or to remove
+    /// them.
     #[must_use]
     pub fn is_placed(&self) -> bool {
         !self.removing && !self.standby

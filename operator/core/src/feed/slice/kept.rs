@@ -1,7 +1,8 @@
 //! Reports and findings that a member keeps while a new leader does not know them yet.
 //!
-//! Reports and findings are a leader's soft state. A new leader starts without them, and so does a leader to which a host attaches again.
-//! Both have them back within a moment, and nothing has changed meanwhile, so the status does not change either.
+//! Reports and findings are a leader's soft state. A new leader starts without them, and so does a
+//! leader to which a host attaches again. Both have them back within a moment, and nothing has
+//! changed meanwhile, so the status does not change either.
 
 use std::sync::Arc;
 
@@ -9,8 +10,9 @@ use super::{HostStanding, OwnedWorkload, Slice};
 use crate::{id::Generation, schedule::Diagnosis};
 
 impl Slice {
-    /// Keeps from the previous slice the reports about unchanged placements, until their hosts report again or lose their leases, and the
-    /// diagnoses, until there is a plan. Costs only the changes.
+    /// Keeps from the previous slice the reports about unchanged placements, until their hosts
+    /// report again or lose their leases, and the diagnoses, until there is a plan. Costs only the
+    /// changes.
     #[must_use]
     pub fn keep_known(mut self, before: &Self) -> Self {
         let kept = self.changed_workloads(before).filter_map(|key| {

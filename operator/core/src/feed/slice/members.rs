@@ -1,8 +1,10 @@
-//! The leader's copy of the list of members and of its soft state about them. A member gets only the rows that it lacks, and each row is
-//! serialized once for all members.
+//! The leader's copy of the list of members and of its soft state about them. A member gets only
+//! the rows that it lacks, and each row is serialized once for all members.
 //!
-//! The list is most of a slice where there are many members, and all members attach again when the leader changes. So the rows are grouped by their names, and the digest of a group is the sum of the digests of its rows. A changed row then costs one addition, and two groups can be
-//! joined by adding their digests.
+//! The list is most of a slice where there are many members, and all members attach again when the
+//! leader changes. So the rows are grouped by their names, and the digest of a group is the sum of
+//! the digests of its rows. A changed row then costs one addition, and two groups can be joined by
+//! adding their digests.
 
 use std::{
     collections::BTreeSet,
@@ -22,8 +24,9 @@ use super::{
 };
 use crate::id::MemberName;
 
-/// The most groups, and the rows in a group while there are fewer groups. One change resends a group. A member's digests of 10,000 members
-/// take 3 KB, for which the leader keeps a buffer as long as the stream lasts.
+/// The most groups, and the rows in a group while there are fewer groups. One change resends a
+/// group. A member's digests of 10,000 members take 3 KB, for which the leader keeps a buffer as
+/// long as the stream lasts.
 const MAX_GROUPS: usize = 256;
 const ROWS_OF_A_GROUP: usize = 8;
 
@@ -155,8 +158,8 @@ impl MemberList {
         joined
     }
 
-    /// The update for a member whose list has the digests `theirs`: the rows that it lacks, and the groups that it keeps. `None`: it gets
-    /// all rows.
+    /// The update for a member whose list has the digests `theirs`: the rows that it lacks, and the
+    /// groups that it keeps. `None`: it gets all rows.
     pub(super) fn rest(&self, theirs: &[u64]) -> (Lists, Option<KnownMembers>) {
         let heard = || pack(without_braces(json(&self.heard))).into();
         let heard = self.written_heard.get_or_init(heard).clone();
@@ -199,7 +202,8 @@ impl Group {
     }
 }
 
-/// The `members` and `heard` of an update in JSON, each without its braces, packed where it is for many. A clone costs little.
+/// The `members` and `heard` of an update in JSON, each without its braces, packed where it is for
+/// many. A clone costs little.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lists {
     pub(super) members: Vec<Bytes>,
@@ -232,8 +236,8 @@ pub(super) fn known(members: &Rows) -> Vec<u64> {
     digests
 }
 
-/// The digest of a row. Only a member itself can make two rows of its own with one digest. Others then show the older one until something
-/// changes in its group.
+/// The digest of a row. Only a member itself can make two rows of its own with one digest. Others
+/// then show the older one until something changes in its group.
 fn digest(name: &MemberName, row: &MemberView) -> u64 {
     // No name has a line break, so that no two rows are the same bytes.
     beginning(Sha256::new_with_prefix(format!("{name}\n")).chain_update(json(row)))

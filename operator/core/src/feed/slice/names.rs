@@ -122,7 +122,8 @@ impl Slice {
         })
     }
 
-    /// The position of a new name outside all zones, if `edit` also drops a name in a zone. That is most likely a typing error.
+    /// The position of a new name outside all zones, if `edit` also drops a name in a zone. That is
+    /// most likely a typing error.
     #[must_use]
     pub fn misspelt_name(&self, key: &WorkloadKey, edit: &WorkloadSpec) -> Option<usize> {
         let stored = &self.workload(key).filter(|it| !it.removed)?.spec;

@@ -70,8 +70,9 @@ impl OwnedWorkload {
         matches!(self.proof.read(), Ok(Command::PutWorkload { base, .. }) if generation <= base && base < self.generation)
     }
 
-    /// Whether its home signed it, by the list of members in `slice`. That list is the leader's word;
-    /// [`KnownOwners`](crate::voucher::KnownOwners) checks that the home belongs to the owner.
+    /// Whether its home signed it, by the list of members in `slice`. That list is the leader's
+    /// word; [`KnownOwners`](crate::voucher::KnownOwners) checks that the home belongs to the
+    /// owner.
     #[must_use]
     pub fn is_signed(&self, key: &WorkloadKey, slice: &Slice) -> bool {
         let home = slice.members.get(&self.home);
@@ -117,7 +118,8 @@ struct Sent {
 impl TryFrom<Sent> for OwnedWorkload {
     type Error = String;
     fn try_from(sent: Sent) -> Result<Self, String> {
-        // Fields of a newer build are skipped: an older member keeps its stream, and adopts nothing that it cannot read whole.
+        // Fields of a newer build are skipped: an older member keeps its stream, and adopts nothing
+        // that it cannot read whole.
         let command = serde_json::from_str(&sent.proof.body);
         Ok(Self {
             spec: shared::spec_in(command)?,

@@ -4,8 +4,9 @@
 //! {"whole":{"slice":{…,"members":{ gzip , gzip , gzip },"heard":{ gzip },…}}}
 //! ```
 //!
-//! The part that all members receive is compressed once, and each member's own part surrounds it. JSON never contains the first byte of a
-//! gzip member, so a reader finds each compressed part. No secret is compressed together with another party's text.
+//! The part that all members receive is compressed once, and each member's own part surrounds it.
+//! JSON never contains the first byte of a gzip member, so a reader finds each compressed part. No
+//! secret is compressed together with another party's text.
 
 use std::io::{self, Read as _, Write as _};
 

@@ -1,7 +1,8 @@
 //! Specifications and member rows that a member has already, and that are not sent again.
 //!
-//! A specification may be a megabyte, while a typical change is a replica count or a report. A workload's generation identifies its
-//! specification: it is the index of the log entry that stored the specification.
+//! A specification may be a megabyte, while a typical change is a replica count or a report. A
+//! workload's generation identifies its specification: it is the index of the log entry that stored
+//! the specification.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,13 +27,13 @@ use crate::{
     workload::{ManifestId, Share},
 };
 
-/// The rows behind one digest in [`Known`], and the most digests. One change resends the rows of a digest, and a member's attach message
-/// stays below 25 KB.
+/// The rows behind one digest in [`Known`], and the most digests. One change resends the rows of a
+/// digest, and a member's attach message stays below 25 KB.
 const ROWS_OF_A_DIGEST: usize = 8;
 const MAX_DIGESTS: usize = 1_024;
 
-/// The rows that a member has from earlier streams. Rows with specifications are grouped by name, and each group has one digest of its
-/// names and generations.
+/// The rows that a member has from earlier streams. Rows with specifications are grouped by name,
+/// and each group has one digest of its names and generations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Known {
@@ -47,7 +48,8 @@ pub struct Known {
     pub(super) members: Vec<u64>,
 }
 
-/// Digests in Base64, half as long as in decimal: a leader keeps a buffer of this size for each member.
+/// Digests in Base64, half as long as in decimal: a leader keeps a buffer of this size for each
+/// member.
 mod digests {
     use base64::{Engine as _, prelude::BASE64_STANDARD};
     use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
@@ -81,7 +83,8 @@ impl Known {
         }
     }
 
-    /// Leaves out of `slice` the specifications that the member has, and returns the rest of these rows.
+    /// Leaves out of `slice` the specifications that the member has, and returns the rest of these
+    /// rows.
     pub(super) fn leave_out(&self, slice: &mut Slice) -> Parts {
         Parts {
             placements: leave_out_known(&mut slice.placements, &self.placements),
@@ -109,7 +112,8 @@ fn leave_out_known<R: Row>(
     parts
 }
 
-/// Removes from `rows` each row whose specification is in `from`, and returns these rows without their specifications.
+/// Removes from `rows` each row whose specification is in `from`, and returns these rows without
+/// their specifications.
 fn leave_out<R: Row>(
     rows: &mut BTreeMap<WorkloadKey, Arc<R>>,
     from: &OrdMap<WorkloadKey, Arc<R>>,
@@ -149,7 +153,8 @@ pub struct Parts {
 }
 
 impl Parts {
-    /// Leaves out of these changes the specifications in `from`, and returns the rest of these rows.
+    /// Leaves out of these changes the specifications in `from`, and returns the rest of these
+    /// rows.
     pub(super) fn left_of(
         placements: &mut BTreeMap<WorkloadKey, Arc<AssignedPlacement>>,
         workloads: &mut BTreeMap<WorkloadKey, Arc<OwnedWorkload>>,
@@ -168,7 +173,8 @@ impl Parts {
         self.placements.is_empty() && self.workloads.is_empty() && self.members.is_none()
     }
 
-    /// Puts the rows into `slice`, with their specifications from `has`. `None` if a specification is missing there.
+    /// Puts the rows into `slice`, with their specifications from `has`. `None` if a specification
+    /// is missing there.
     pub(super) fn put(self, slice: &mut Slice, has: Option<&Slice>) -> Option<()> {
         if self.is_empty() {
             return Some(());

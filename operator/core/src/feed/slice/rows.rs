@@ -117,7 +117,8 @@ pub(crate) fn placement(
     }))
 }
 
-/// The objects that `member` need not run again: it completed them itself or, unless every member runs its own, any member did.
+/// The objects that `member` need not run again: it completed them itself or, unless every member
+/// runs its own, any member did.
 fn completed(workload: &Workload, member: &MemberName) -> BTreeMap<ManifestId, Digest> {
     let completed = workload.completed.iter();
     completed

@@ -1,4 +1,5 @@
-//! The slices of all members. Each row is built once for each change, however many members receive it, and the slices share their tables.
+//! The slices of all members. Each row is built once for each change, however many members receive
+//! it, and the slices share their tables.
 
 use std::{collections::BTreeSet, mem, sync::Arc};
 
@@ -225,7 +226,8 @@ impl Slices {
         workloads.extend(hearing.name_reports.changed_since(&heard.name_reports));
         workloads.extend(changed_keys(&heard.diagnoses, &hearing.diagnoses));
         workloads.extend(changed_keys(&heard.shortages, &hearing.shortages));
-        // Whether the lease of a host is held is in the row of the workload, and so is how the host is.
+        // Whether the lease of a host is held is in the row of the workload, and so is how the host
+        // is.
         let members = changed_keys(&before.members, &now.members);
         for host in members.chain(hearing.others_than(heard)) {
             let here = now.placements.at(host).chain(now.prepared.at(host));
@@ -245,7 +247,8 @@ impl Slices {
         served
     }
 
-    /// Empties the names of each member whose zones changed. Returns the workloads to fill them from.
+    /// Empties the names of each member whose zones changed. Returns the workloads to fill them
+    /// from.
     fn follow_zones(&mut self, before: &State) -> Vec<WorkloadKey> {
         let mut workloads = Vec::new();
         for name in changed_keys(&before.members, &self.state.members) {

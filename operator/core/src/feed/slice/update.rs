@@ -113,7 +113,8 @@ impl Difference {
 }
 
 impl SliceUpdate {
-    /// Parses the joined pieces that [`Slices`](super::Slices) wrote. The text may have at most `most` bytes.
+    /// Parses the joined pieces that [`Slices`](super::Slices) wrote. The text may have at most
+    /// `most` bytes.
     ///
     /// # Errors
     ///
@@ -124,7 +125,8 @@ impl SliceUpdate {
 }
 
 impl Slice {
-    /// The slice after `update`, for a member that has `has`. `None` where that lacks something that the update does not have either.
+    /// The slice after `update`, for a member that has `has`. `None` where that lacks something
+    /// that the update does not have either.
     #[must_use]
     pub fn update(has: Option<&Self>, update: SliceUpdate) -> Option<Self> {
         let (mut slice, parts) = match update {

@@ -9,7 +9,8 @@ use crate::{
     workload::{Audience, Share},
 };
 
-/// The ledger that a plan was made on. Its log up to there has all that was known of workloads, members and grants.
+/// The ledger that a plan was made on. Its log up to there has all that was known of workloads,
+/// members and grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Basis {
@@ -19,7 +20,8 @@ pub struct Basis {
     pub head: Digest,
 }
 
-/// Extra replicas that cover other members. They go when these members are heard again, and stay when they are lost.
+/// Extra replicas that cover other members. They go when these members are heard again, and stay
+/// when they are lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Surge {

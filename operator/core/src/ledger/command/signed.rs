@@ -1,8 +1,9 @@
 //! The signed envelope in which a command travels.
 //!
-//! A command is bound to one federation, one issuer, one lane and one number in that lane, and its signature covers all of these fields:
-//! a leader can delay or drop it, but not forge it, change it, replay it or use it in another federation. A decision of a
-//! leader is bound to its term as well.
+//! A command is bound to one federation, one issuer, one lane and one number in that lane, and its
+//! signature covers all of these fields: a leader can delay or drop it, but not forge it, change
+//! it, replay it or use it in another federation. A decision of a leader is bound to its term as
+//! well.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +23,8 @@ pub struct SignedCommand {
     pub issuer: PublicKey,
     /// Which of the issuer's numberings `sequence` is of.
     pub lane: Lane,
-    /// In the leader's lane, the term that it was decided in, from [`Level::DECISIONS_OF_THE_LEADER`] on. Otherwise 0.
+    /// In the leader's lane, the term that it was decided in, from
+    /// [`Level::DECISIONS_OF_THE_LEADER`] on. Otherwise 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub term: u64,
     /// One more than the issuer's last command in this lane; starts at 1.
@@ -63,8 +65,8 @@ impl SignedCommand {
         }
     }
 
-    /// Signs `command` as number `sequence` of the key's holder. It names no term: only decisions do, from
-    /// [`Level::DECISIONS_OF_THE_LEADER`] on.
+    /// Signs `command` as number `sequence` of the key's holder. It names no term: only decisions
+    /// do, from [`Level::DECISIONS_OF_THE_LEADER`] on.
     #[must_use]
     pub fn sign(
         federation: &FederationId,
@@ -146,7 +148,8 @@ impl SignedCommand {
         }
     }
 
-    /// Parses a command whose signature is verified already. A command with any unknown part is an error.
+    /// Parses a command whose signature is verified already. A command with any unknown part is an
+    /// error.
     pub fn read(&self) -> Result<Command, VerifyError> {
         let mut json = serde_json::Deserializer::from_str(&self.body);
         let command = strict::read(&mut json).and_then(|command| json.end().map(|()| command));
@@ -159,8 +162,9 @@ impl SignedCommand {
         }
     }
 
-    /// Whether the body has no part that goes without saying. A newer build would read a new field with its default value, and an
-    /// older one refuse it: they would no longer have the same state.
+    /// Whether the body has no part that goes without saying. A newer build would read a new field
+    /// with its default value, and an older one refuse it: they would no longer have the same
+    /// state.
     fn says_only(&self, command: &Command) -> bool {
         let written = serde_json::to_string(command).unwrap_or_default();
         if written == self.body {

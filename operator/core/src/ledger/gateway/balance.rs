@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{id::MemberName, workload::is_default};
 
-/// The order of a Service's hosts. It only sorts certified hosts, so the leader is believed about it.
+/// The order of a Service's hosts. It only sorts certified hosts, so the leader is believed about
+/// it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -45,7 +46,8 @@ pub fn client_hash(address: IpAddr) -> usize {
     u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]]) as usize
 }
 
-/// Rendezvous hashing: a client keeps its first choice while that exists, and a new choice takes only its own part of the clients.
+/// Rendezvous hashing: a client keeps its first choice while that exists, and a new choice takes
+/// only its own part of the clients.
 pub fn sort_for_client(choices: &mut [impl Display], client: usize) {
     choices.sort_by_cached_key(|choice| {
         <[u8; 32]>::from(Sha256::digest(format!("{client} {choice}")))

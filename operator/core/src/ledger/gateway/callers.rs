@@ -1,4 +1,5 @@
-//! The callers from outside a tenant's namespace that a gateway admits. A caller is admitted if it would reach the Service's pods in this cluster.
+//! The callers from outside a tenant's namespace that a gateway admits. A caller is admitted if it
+//! would reach the Service's pods in this cluster.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -64,7 +65,8 @@ pub struct Admitted {
     pods: BTreeSet<IpAddr>,
     #[serde(skip_serializing_if = "is_default")]
     blocks: Vec<Block>,
-    /// Whether a load balancer, an Ingress or a route leads to the Service, whose callers may have the address of a node.
+    /// Whether a load balancer, an Ingress or a route leads to the Service, whose callers may have
+    /// the address of a node.
     #[serde(skip_serializing_if = "is_default")]
     is_exposed: bool,
 }
@@ -82,8 +84,9 @@ pub enum Entry {
 }
 
 impl Admitted {
-    /// The callers of `port` of the Service `name` in `spec`. `policies` are all `NetworkPolicies` of the namespace.
-    /// `select` returns the addresses of the owner's pods that a predicate accepts.
+    /// The callers of `port` of the Service `name` in `spec`. `policies` are all `NetworkPolicies`
+    /// of the namespace. `select` returns the addresses of the owner's pods that a predicate
+    /// accepts.
     pub fn of(
         (spec, name): (&WorkloadSpec, &str),
         port: &ServicePort,

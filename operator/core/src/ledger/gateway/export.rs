@@ -12,7 +12,8 @@ use crate::{
     workload::{LocalService, Mode, ServiceShape, Share},
 };
 
-/// The forwarded Services of a workload. Except for `balances` it follows from the ledger alone, so most voters can certify it.
+/// The forwarded Services of a workload. Except for `balances` it follows from the ledger alone, so
+/// most voters can certify it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Export {
@@ -25,7 +26,8 @@ pub struct Export {
     /// The balance of each Service, unless it is the default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balances: BTreeMap<String, Balance>,
-    /// The headless Services among them, each with the names of its pods. The pods of a Deployment have no names.
+    /// The headless Services among them, each with the names of its pods. The pods of a Deployment
+    /// have no names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headless: BTreeMap<String, Vec<String>>,
 }
@@ -111,7 +113,8 @@ impl Export {
     }
 }
 
-/// The ready pods behind `service` in one host. A report counts all objects together, so the other objects are taken to be ready.
+/// The ready pods behind `service` in one host. A report counts all objects together, so the other
+/// objects are taken to be ready.
 fn ready_pods(service: &LocalService, share: &Share, reported: Option<u32>) -> u32 {
     let placed: u32 = service
         .backends

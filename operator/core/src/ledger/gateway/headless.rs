@@ -1,5 +1,6 @@
-//! Headless Services. Their clients call a pod's own port, on which no gateway listens. So each pod name gets a proxy Service with a
-//! cluster IP, and a member without the pods lists these cluster IPs as the endpoints of the headless Service.
+//! Headless Services. Their clients call a pod's own port, on which no gateway listens. So each pod
+//! name gets a proxy Service with a cluster IP, and a member without the pods lists these cluster
+//! IPs as the endpoints of the headless Service.
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};

@@ -1,4 +1,5 @@
-//! The ports on which gateway pods take connections from their own cluster: one for each port of a Service.
+//! The ports on which gateway pods take connections from their own cluster: one for each port of a
+//! Service.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -15,7 +16,8 @@ const MAX_PORTS_OF_AN_OWNER: usize = 4_000;
 pub struct ListenPorts {
     /// The owner and the local namespace that have each port.
     taken: BTreeMap<u16, (OwnerName, String)>,
-    /// The search continues after this port, so that a stale `EndpointSlice` does not lead to another Service.
+    /// The search continues after this port, so that a stale `EndpointSlice` does not lead to
+    /// another Service.
     last: u16,
 }
 

@@ -43,7 +43,8 @@ pub struct SharedService {
 }
 
 impl SharedService {
-    /// This Service as the headless Service `name`, followed by its proxies: one for each of `pods`, or else one for all pods.
+    /// This Service as the headless Service `name`, followed by its proxies: one for each of
+    /// `pods`, or else one for all pods.
     fn with_proxies(mut self, name: &str, pods: &[String]) -> Vec<(String, Self)> {
         self.addressing = Addressing::Headless;
         let mut services = vec![(name.to_owned(), self.clone())];
@@ -120,8 +121,9 @@ impl View {
         }
     }
 
-    /// The gateways that can be called for `service`, in the order in which to try them: by its [`Balance`], silent members last. `turn` is
-    /// random, or the [`client_hash`](super::client_hash) for a Service with affinity.
+    /// The gateways that can be called for `service`, in the order in which to try them: by its
+    /// [`Balance`], silent members last. `turn` is random, or the
+    /// [`client_hash`](super::client_hash) for a Service with affinity.
     #[must_use]
     pub fn targets(&self, service: &str, turn: usize) -> Vec<(&MemberName, &Gateway)> {
         let Some(service) = self.services.get(service) else {
@@ -150,8 +152,8 @@ impl View {
             .map(|(name, _)| name)
     }
 
-    /// Whether a connection from here to `service` in `host` may stay open. Pods that leave a host may finish their requests, unless they
-    /// belong to a `Single` or the host is silent.
+    /// Whether a connection from here to `service` in `host` may stay open. Pods that leave a host
+    /// may finish their requests, unless they belong to a `Single` or the host is silent.
     #[must_use]
     pub fn keeps_outbound(&self, service: &str, host: &MemberName) -> bool {
         let service = self.services.get(service);
@@ -197,7 +199,8 @@ pub struct Table {
 }
 
 impl Table {
-    /// The local pods behind a port. A member in which the Service is not placed has none, whichever pods its selector matches.
+    /// The local pods behind a port. A member in which the Service is not placed has none,
+    /// whichever pods its selector matches.
     #[must_use]
     pub fn backends(&self, service: &str, port: &str) -> &[SocketAddr] {
         let shared = self.view.services.get(service);
@@ -206,8 +209,8 @@ impl Table {
         forward.filter(|_| may_serve).map_or(&[], |it| &it.backends)
     }
 
-    /// Whether this member's pods have to reach `service` through the gateway. Pods find their peers by a headless Service, so it never leads
-    /// to another member while they start here.
+    /// Whether this member's pods have to reach `service` through the gateway. Pods find their
+    /// peers by a headless Service, so it never leads to another member while they start here.
     #[must_use]
     pub fn needs_gateway(&self, service: &str) -> bool {
         let mut forwards = self.forwards.get(service).into_iter().flatten();

@@ -47,7 +47,8 @@ impl Tenant {
             .take_while(|(key, _)| self.has(key))
     }
 
-    /// Its namespace in a member of `host`, if that member's gateway may carry its connections. The first grant with `gateway` decides.
+    /// Its namespace in a member of `host`, if that member's gateway may carry its connections. The
+    /// first grant with `gateway` decides.
     #[must_use]
     pub fn gateway_namespace(&self, host: &OwnerName, grants: &[Grant]) -> Option<String> {
         if *host == self.owner {
@@ -85,8 +86,8 @@ impl Tenant {
         }
     }
 
-    /// Whether `member` is an allowed host or standby of any of its workloads. A pending removal does not count: any member can get one,
-    /// and keep it.
+    /// Whether `member` is an allowed host or standby of any of its workloads. A pending removal
+    /// does not count: any member can get one, and keep it.
     pub(crate) fn is_hosted_by(&self, member: &MemberName, state: &State) -> bool {
         let mut placed = state.placements.at(member).chain(state.prepared.at(member));
         placed.any(|key| self.has(key) && state.is_allowed_host(key, member))

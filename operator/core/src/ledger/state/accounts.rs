@@ -1,4 +1,5 @@
-//! The usage of guests. A host reports the metered totals, and the ledger adds up the most that the guest's specifications have requested from that host.
+//! The usage of guests. A host reports the metered totals, and the ledger adds up the most that the
+//! guest's specifications have requested from that host.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,10 +30,12 @@ const KEPT_MONTHS: i8 = 13;
 /// The months of an account while a tick is late.
 const MAX_MONTHS: usize = 16;
 
-/// The most accounts: 10 MB with five resources each. One host takes at most three quarters of the free room.
+/// The most accounts: 10 MB with five resources each. One host takes at most three quarters of the
+/// free room.
 const MAX_ACCOUNTS: usize = 2_000;
 
-/// A longer step of the ledger's time, or a step back by more than a minute, comes from a leader's wrong clock.
+/// A longer step of the ledger's time, or a step back by more than a minute, comes from a leader's
+/// wrong clock.
 const LONGEST_STEP_MS: u64 = 40 * DAY_MS;
 const LONGEST_STEP_BACK_MS: u64 = 60_000;
 
@@ -59,7 +62,8 @@ struct Sums {
     lacks_ceiling: bool,
 }
 
-/// The use of one resource by one team in one host and month. Quantities have the unit of [`Totals`].
+/// The use of one resource by one team in one host and month. Quantities have the unit of
+/// [`Totals`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -85,7 +89,8 @@ pub struct UsageRow {
 }
 
 impl UsageRow {
-    /// Whether the host has reported over a quarter more than the ceiling. The margin is for rollouts and injected sidecars.
+    /// Whether the host has reported over a quarter more than the ceiling. The margin is for
+    /// rollouts and injected sidecars.
     #[must_use]
     pub fn is_above_ceiling(&self) -> bool {
         self.ceiling
@@ -192,7 +197,8 @@ impl State {
         Ok(())
     }
 
-    /// Opens the accounts of the reported guests that have a placement or a standby in the host, while there is room.
+    /// Opens the accounts of the reported guests that have a placement or a standby in the host,
+    /// while there is room.
     fn open_accounts(&mut self, host: &MemberName, totals: &Totals) {
         let accounts = &self.standards.accounts;
         let mut all: usize = accounts.values().map(imbl::OrdMap::len).sum();

@@ -53,7 +53,8 @@ impl State {
             && !self.has_most_votes(&asker.owner)
     }
 
-    /// Whether both owners consent to the workload in `member`. True of an unknown workload, about which a claim changes nothing.
+    /// Whether both owners consent to the workload in `member`. True of an unknown workload, about
+    /// which a claim changes nothing.
     fn could_have_hosted(&self, member: &Member, key: &WorkloadKey) -> bool {
         self.workloads.get(key).is_none_or(|row| {
             row.spec.placement.owners.allow(&key.owner, &member.owner)
@@ -61,7 +62,8 @@ impl State {
         })
     }
 
-    /// Whether the member has a placement of the workload, or has just lost it: a task may end just before its workload moves.
+    /// Whether the member has a placement of the workload, or has just lost it: a task may end just
+    /// before its workload moves.
     fn runs_tasks_of(&self, name: &MemberName, workload: &WorkloadKey) -> bool {
         let removal = self.removals.get(workload, name);
         self.placements.get(workload, name).is_some()
@@ -82,7 +84,8 @@ impl State {
                 format!("workload '{key}'"),
                 format!("members of owner '{}'", key.owner),
             ),
-            // Otherwise a member of another owner could bring in a cluster that speaks for this owner.
+            // Otherwise a member of another owner could bring in a cluster that speaks for this
+            // owner.
             Command::Invite { owner, .. } | Command::InviteWitness { owner, .. } => Permission::of(
                 member.owner == *owner || self.may_bring(name, owner),
                 format!("an invitation for owner '{owner}'"),
@@ -117,7 +120,8 @@ impl State {
                 format!("the removal of '{revoked}'"),
                 "its owner's members or its sponsor",
             ),
-            // No majority of owners can approve it yet; until then the owner that chose the first timings changes them.
+            // No majority of owners can approve it yet; until then the owner that chose the first
+            // timings changes them.
             Command::SetTimings { .. } => Permission::of(
                 self.founder()
                     .is_some_and(|founder| founder.owner == member.owner),
@@ -177,7 +181,8 @@ impl State {
     }
 }
 
-/// A witness keeps its seat and may lead. So its stolen key edits no workload, invites nobody, and gets no key to a Secret.
+/// A witness keeps its seat and may lead. So its stolen key edits no workload, invites nobody, and
+/// gets no key to a Secret.
 fn is_for_a_witness(command: &Command) -> bool {
     command.lane() == Lane::Leader
         || matches!(
@@ -186,7 +191,8 @@ fn is_for_a_witness(command: &Command) -> bool {
         )
 }
 
-/// Whether a member may issue a command, with the phrases for a refusal: the action (`what`) and its permitted issuers (`by`).
+/// Whether a member may issue a command, with the phrases for a refusal: the action (`what`) and
+/// its permitted issuers (`by`).
 struct Permission {
     granted: bool,
     what: String,

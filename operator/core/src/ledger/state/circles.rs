@@ -1,7 +1,8 @@
 //! The keys that seal Secrets.
 //!
-//! A *circle* is one key of age for the workloads of one owner with the same [`Audience`]. The ledger holds its private half once for
-//! each reader, encrypted to that member. So every member that may take a workload over has the key before the home fails.
+//! A *circle* is one key of age for the workloads of one owner with the same [`Audience`]. The
+//! ledger holds its private half once for each reader, encrypted to that member. So every member
+//! that may take a workload over has the key before the home fails.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,10 +23,12 @@ use crate::{
 /// The most key shares of one command.
 const MAX_SHARES_AT_ONCE: usize = 64;
 
-/// The most key shares of a federation, about 45 MB. One owner takes at most three quarters of the free room.
+/// The most key shares of a federation, about 45 MB. One owner takes at most three quarters of the
+/// free room.
 const MAX_SHARES: usize = 20_000;
 
-/// The longest recipient and the longest share. Post-quantum keys have about 2,000 and 2,500 characters.
+/// The longest recipient and the longest share. Post-quantum keys have about 2,000 and 2,500
+/// characters.
 const MAX_KEY_BYTES: usize = 4_096;
 
 /// How long a circle is kept that no workload uses: its first workload may be on the way.
@@ -54,7 +57,8 @@ pub struct Reader {
 pub struct Readers {
     /// The owners of the members that have it; none if the circle does not exist.
     pub owners: BTreeSet<OwnerName>,
-    /// Members that have it and have left the audience, or have rotated their keys. New values need a new circle.
+    /// Members that have it and have left the audience, or have rotated their keys. New values need
+    /// a new circle.
     pub retired: BTreeSet<MemberName>,
     /// Members that should get it; as many as one command takes.
     pub missing: BTreeMap<MemberName, Reader>,
@@ -109,8 +113,9 @@ impl State {
         Some(readers)
     }
 
-    /// A rescue file may have been stolen, so no other cluster of `owner` hands a key to the clusters that this file has brought. They get
-    /// only the keys that are made while they are the owner's only living clusters.
+    /// A rescue file may have been stolen, so no other cluster of `owner` hands a key to the
+    /// clusters that this file has brought. They get only the keys that are made while they are the
+    /// owner's only living clusters.
     fn is_open_to_rescuers(&self, owner: &OwnerName, circle: Option<&Arc<Circle>>) -> bool {
         let own = || {
             self.members
@@ -253,7 +258,8 @@ impl State {
 }
 
 impl Audience {
-    /// Whether `member` may open Secrets of `tenant`. Every cluster of the tenant may, because each can edit the workload.
+    /// Whether `member` may open Secrets of `tenant`. Every cluster of the tenant may, because each
+    /// can edit the workload.
     fn includes(&self, tenant: &OwnerName, name: &MemberName, member: &Member) -> bool {
         if member.lease.is_revoked() || member.is_witness() {
             return false;

@@ -1,4 +1,5 @@
-//! The owner's decisions about the data of a workload, and the record of the members in which a deleted workload left its data.
+//! The owner's decisions about the data of a workload, and the record of the members in which a
+//! deleted workload left its data.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,8 +11,8 @@ use crate::{
     workload::{DataRules, Departure, WorkloadSpec},
 };
 
-/// The time in which a choice may stop a running primary. The planner acts on it within a second, unless the chosen member has just
-/// become unfit.
+/// The time in which a choice may stop a running primary. The planner acts on it within a second,
+/// unless the chosen member has just become unfit.
 const CHOICE_MS: u64 = 2 * 60 * 1_000;
 
 /// The deleted workloads whose last primary is remembered. The oldest go first.
@@ -103,7 +104,8 @@ impl State {
             }
             consents.choice = (!is_source).then_some(choice);
         }
-        // The source may start with older data, so the followers may have acknowledged writes that it lacks.
+        // The source may start with older data, so the followers may have acknowledged writes that
+        // it lacks.
         if let Some(lineage) = self.lineage_mut(key).filter(|_| is_source) {
             lineage.quorum = None;
             self.follow_workload(index, key);
@@ -160,7 +162,8 @@ impl State {
         Ok(())
     }
 
-    /// The first of the two steps by which a database with acknowledged writes rejoins. The fence stops a diverged database.
+    /// The first of the two steps by which a database with acknowledged writes rejoins. The fence
+    /// stops a diverged database.
     fn order_to_save(
         &mut self,
         index: u64,
@@ -217,7 +220,8 @@ impl State {
         Some(lineage.epoch_under(source.lease.epoch()))
     }
 
-    /// Whether the source is placed and holds its lease. Otherwise a follower may have the last copy.
+    /// Whether the source is placed and holds its lease. Otherwise a follower may have the last
+    /// copy.
     pub(super) fn is_primary_up(&self, key: &WorkloadKey) -> bool {
         self.lineage(key).is_some_and(|lineage| {
             self.placements.get(key, &lineage.source).is_some() && self.holds_lease(&lineage.source)
@@ -282,7 +286,8 @@ impl State {
         Ok(())
     }
 
-    /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is complete.
+    /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is
+    /// complete.
     pub(super) fn resync_safely(
         &mut self,
         index: u64,
@@ -291,7 +296,8 @@ impl State {
         epoch: Epoch,
     ) -> Result<(), Rejection> {
         self.check_resync(key, &member, epoch)?;
-        // The owner takes the primary's data for good, so no later loss of its claims may start it empty.
+        // The owner takes the primary's data for good, so no later loss of its claims may start it
+        // empty.
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.consents.adopt = None;
         }
@@ -327,7 +333,8 @@ impl State {
             .consents
             .rewind
             .filter(|_| lineage.source == *member);
-        // An earlier level records no consent for a first start. Only a primary that was ready gets followers.
+        // An earlier level records no consent for a first start. Only a primary that was ready gets
+        // followers.
         let has_run = self.level >= Level::SAFE_DATA || self.prepared.of(key).next().is_some();
         Orders {
             adopt,

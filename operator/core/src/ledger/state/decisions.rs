@@ -9,7 +9,8 @@ use crate::{
 };
 
 impl State {
-    /// The workloads whose placements or removals may differ from `before`. Costs only the difference.
+    /// The workloads whose placements or removals may differ from `before`. Costs only the
+    /// difference.
     pub(crate) fn decided_since<'a>(&'a self, before: &'a Self) -> BTreeSet<&'a WorkloadKey> {
         let mut decided: BTreeSet<&WorkloadKey> = BTreeSet::new();
         decided.extend(changed_keys(&before.workloads, &self.workloads));

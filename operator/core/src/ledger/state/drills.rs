@@ -74,7 +74,8 @@ impl State {
         })
     }
 
-    /// The first workload with volumes that are not copied, among `key` and the workloads that move with it.
+    /// The first workload with volumes that are not copied, among `key` and the workloads that move
+    /// with it.
     fn leaves_volumes_behind(&self, key: &WorkloadKey, row: &Workload) -> Option<WorkloadKey> {
         let mut moving: BTreeSet<_> = row
             .spec
@@ -107,7 +108,8 @@ impl State {
             .find(|moved| self.workloads.get(moved).is_some_and(is_uncopied))
     }
 
-    /// Ends a drill when its `Single` returns, or when its member loses the workload for another cause than the drill.
+    /// Ends a drill when its `Single` returns, or when its member loses the workload for another
+    /// cause than the drill.
     pub(super) fn follow_drill(&mut self, row: &PlacementChange) {
         let key = &row.workload;
         let drill = self
@@ -139,7 +141,8 @@ impl State {
     }
 }
 
-/// A drill that has passed has returned. After a failure, the workload may still be on its way back.
+/// A drill that has passed has returned. After a failure, the workload may still be on its way
+/// back.
 pub(super) fn judge(
     row: &mut Workload,
     member: &MemberName,
@@ -160,7 +163,8 @@ pub(super) fn judge(
     Ok(())
 }
 
-/// Keeps a failure apart from the drill's row, because the next drill replaces that row before it has proven anything.
+/// Keeps a failure apart from the drill's row, because the next drill replaces that row before it
+/// has proven anything.
 fn record(row: &mut Workload, verdict: &Verdict) {
     match (verdict, &mut row.records) {
         (Verdict::Failed(cause), records) => {

@@ -26,14 +26,16 @@ pub enum DecodeStateError {
 }
 
 impl State {
-    /// This as bytes. Its types have string keys and no fallible serialisers, so there is an error only if one of them changes.
+    /// This as bytes. Its types have string keys and no fallible serialisers, so there is an error
+    /// only if one of them changes.
     pub fn encode(&self) -> Result<Vec<u8>, serde_json::Error> {
         let mut bytes = vec![VERSION];
         serde_json::to_writer(&mut bytes, self)?;
         Ok(bytes)
     }
 
-    /// The state that [`encode`](Self::encode) wrote. `known` is the newest level that this build knows.
+    /// The state that [`encode`](Self::encode) wrote. `known` is the newest level that this build
+    /// knows.
     pub fn decode(bytes: &[u8], known: Level) -> Result<Self, DecodeStateError> {
         #[derive(Deserialize)]
         struct Head {

@@ -11,7 +11,8 @@ use crate::{
 };
 
 impl Member {
-    /// A member that holds its lease since the first entry, has no seat, and has reported and granted nothing.
+    /// A member that holds its lease since the first entry, has no seat, and has reported and
+    /// granted nothing.
     pub(crate) fn fixture(owner: &str, key: PublicKey) -> Self {
         Self {
             owner: owner.parse().unwrap(),

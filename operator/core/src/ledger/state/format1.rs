@@ -1,7 +1,9 @@
-//! Ledgers of format 1: their snapshots are converted, and their logs are applied by the rules under which they were written.
+//! Ledgers of format 1: their snapshots are converted, and their logs are applied by the rules
+//! under which they were written.
 //!
-//! A replica that replays the log and a replica that reads a later snapshot must reach the same state. So, while [`State::format_1`] is
-//! set, the state holds nothing that a snapshot of format 1 could not express. The first command in a newer encoding clears the flag.
+//! A replica that replays the log and a replica that reads a later snapshot must reach the same
+//! state. So, while [`State::format_1`] is set, the state holds nothing that a snapshot of format 1
+//! could not express. The first command in a newer encoding clears the flag.
 
 mod convert;
 
@@ -17,7 +19,8 @@ use crate::{
 };
 
 impl State {
-    /// The command, if only format 1 encodes it this way and this ledger still takes such commands. The signature is not checked.
+    /// The command, if only format 1 encodes it this way and this ledger still takes such commands.
+    /// The signature is not checked.
     pub(super) fn read_format_1(&self, signed: &SignedCommand) -> Option<Command> {
         let is_possible = self.format_1 || self.federation.is_none();
         if !is_possible || signed.read().is_ok() {
@@ -97,7 +100,8 @@ impl State {
         Ok(())
     }
 
-    /// Today's checks would drop workloads that were accepted. The author's operator has checked the workload, and each host does.
+    /// Today's checks would drop workloads that were accepted. The author's operator has checked
+    /// the workload, and each host does.
     fn put_unchecked(
         &mut self,
         key: WorkloadKey,

@@ -50,7 +50,8 @@ impl State {
             && !is_wished;
     }
 
-    /// Between two primaries, no member has an application that could stay. A job may wait there for any time.
+    /// Between two primaries, no member has an application that could stay. A job may wait there
+    /// for any time.
     pub(super) fn check_no_handover(&self, key: &WorkloadKey) -> Result<(), Rejection> {
         let hands_over = self.lineage(key).is_some_and(|lineage| {
             self.holds_lease(&lineage.source) && self.prepared.get(key, &lineage.source).is_some()
@@ -69,7 +70,8 @@ impl State {
         Ok(())
     }
 
-    /// Only the primary of an orphaned workload is an application. A follower would copy from nowhere, and a diverged database would start.
+    /// Only the primary of an orphaned workload is an application. A follower would copy from
+    /// nowhere, and a diverged database would start.
     pub(super) fn keep_at_deletion(
         &self,
         key: &WorkloadKey,
@@ -113,7 +115,8 @@ impl State {
         Ok(())
     }
 
-    /// The claims in the last primary or in the source belong to an application that runs on without Hanse.
+    /// The claims in the last primary or in the source belong to an application that runs on
+    /// without Hanse.
     fn may_erase_own_copy(&self, key: &WorkloadKey, member: &MemberName) -> bool {
         let is_source = |row: &Workload| row.spec.has_source_in(member);
         let row = self.members.get(member);

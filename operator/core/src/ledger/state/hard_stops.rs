@@ -1,4 +1,5 @@
-//! `Single` workloads whose fences kill them at the end of the lease. Their successors do not wait for the other workloads of a lost member.
+//! `Single` workloads whose fences kill them at the end of the lease. Their successors do not wait
+//! for the other workloads of a lost member.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,8 @@ use crate::{
 };
 
 impl Workload {
-    /// Whether a fence can stop each container in `host`. The pods of a source have none until it has confirmed them, which needs a hard stop.
+    /// Whether a fence can stop each container in `host`. The pods of a source have none until it
+    /// has confirmed them, which needs a hard stop.
     pub(crate) fn is_fenced_in(&self, host: &MemberName) -> bool {
         self.spec.has_fences()
             && (!self.spec.has_source_in(host) || self.stops_hard())
@@ -22,7 +24,8 @@ impl Workload {
         self.spec.stops_hard() && self.longest_grace == 0
     }
 
-    /// The `longest_grace` after an edit to `spec`. An earlier version without a hard stop counts even if its pods have no grace period.
+    /// The `longest_grace` after an edit to `spec`. An earlier version without a hard stop counts
+    /// even if its pods have no grace period.
     pub(super) fn grace_after(earlier: Option<&Self>, spec: &WorkloadSpec) -> u32 {
         let before = earlier.map_or(0, |it| {
             let gets_hard_stop = spec.stops_hard() && !it.spec.stops_hard();
@@ -33,7 +36,8 @@ impl Workload {
             .max(Self::grace_of_unfenced_pods(earlier, spec))
     }
 
-    /// The pods in a source are older than the version that first names them, so they have no fence yet.
+    /// The pods in a source are older than the version that first names them, so they have no fence
+    /// yet.
     fn grace_of_unfenced_pods(earlier: Option<&Self>, spec: &WorkloadSpec) -> u32 {
         let earlier = earlier.filter(|row| !row.removed);
         let is_known =
@@ -66,7 +70,8 @@ impl State {
         Ok(())
     }
 
-    /// Whether a `Single` copy of `workload` in `host` has stopped for certain, without the host's confirmation.
+    /// Whether a `Single` copy of `workload` in `host` has stopped for certain, without the host's
+    /// confirmation.
     pub(crate) fn has_stopped(&self, workload: &WorkloadKey, host: &MemberName) -> bool {
         self.members.get(host).is_none_or(|member| {
             member.lease.is_fenced()
@@ -86,7 +91,8 @@ impl State {
             .is_some_and(Workload::stops_hard)
     }
 
-    /// Begins the hard stop of a source. A confirmation that is late, or by another member, changes nothing.
+    /// Begins the hard stop of a source. A confirmation that is late, or by another member, changes
+    /// nothing.
     pub(super) fn confirm_fences(
         &mut self,
         host: &MemberName,
@@ -105,7 +111,8 @@ impl State {
         }
     }
 
-    /// Forgets the grace periods of earlier versions of a workload with a hard stop, if no host has anything of it that could run.
+    /// Forgets the grace periods of earlier versions of a workload with a hard stop, if no host has
+    /// anything of it that could run.
     pub(super) fn forget_grace_periods(&mut self, workload: &WorkloadKey) {
         let may_run =
             self.placements.has(workload) || self.removals.of(workload).any(|(_, it)| !it.idle);

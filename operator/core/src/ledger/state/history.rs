@@ -1,4 +1,5 @@
-//! The last decisions about each workload, with time, leader and reason. They outlive their log entries.
+//! The last decisions about each workload, with time, leader and reason. They outlive their log
+//! entries.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ use crate::{
 /// The decisions that are kept of each workload. The oldest go first.
 pub const MAX_DECISIONS: usize = 16;
 
-/// Fewer decisions are kept where they are about many objects: as many as have so many numbers of replicas together, and always the newest.
+/// Fewer decisions are kept where they are about many objects: as many as have so many numbers of
+/// replicas together, and always the newest.
 const MAX_NUMBERS: usize = 128;
 
 /// The leader behind the entry that is being applied.

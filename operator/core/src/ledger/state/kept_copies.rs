@@ -1,7 +1,8 @@
 //! The copies that outlive the deletion of a workload with `spec.source` (docs/adr/0062).
 //!
-//! A deletion tells each other member to keep its claims and Secrets. The source releases these copies if it still has the application.
-//! Otherwise each member leaves its removal unconfirmed for a time, and so the row stays in the ledger with its sealed values.
+//! A deletion tells each other member to keep its claims and Secrets. The source releases these
+//! copies if it still has the application. Otherwise each member leaves its removal unconfirmed for
+//! a time, and so the row stays in the ledger with its sealed values.
 
 use super::{Keep, Rejection, Removal, State, Workload};
 use crate::{
@@ -10,8 +11,8 @@ use crate::{
 };
 
 impl Removal {
-    /// Whether the host first keeps its claims and Secrets for a time, because the workload may go on after a restore. No earlier level
-    /// sets both flags.
+    /// Whether the host first keeps its claims and Secrets for a time, because the workload may go
+    /// on after a restore. No earlier level sets both flags.
     #[must_use]
     pub fn keeps_copy(&self) -> bool {
         self.deleted && self.moves
@@ -33,7 +34,8 @@ impl State {
         kept.map(|(member, _)| member.clone()).collect()
     }
 
-    /// Marks the removals that the deletion at `index` has just made. An orphaned primary outside the source has the newest data for good.
+    /// Marks the removals that the deletion at `index` has just made. An orphaned primary outside
+    /// the source has the newest data for good.
     pub(super) fn keep_copies(&mut self, index: u64, key: &WorkloadKey) {
         let Some(row) = self.workloads.get(key) else {
             return;
@@ -65,7 +67,8 @@ impl State {
         }
     }
 
-    /// Makes the kept copies ordinary removals. A release that is not about the source's pending removal changes nothing.
+    /// Makes the kept copies ordinary removals. A release that is not about the source's pending
+    /// removal changes nothing.
     pub(super) fn release_copies(&mut self, index: u64, key: &WorkloadKey, of_source: Epoch) {
         let row = self.workloads.get(key).filter(|row| row.removed);
         let source = row.and_then(|row| row.spec.source.as_ref());
@@ -105,7 +108,8 @@ impl State {
         Ok(())
     }
 
-    /// Brings back a deleted workload that has a kept copy, with the keepers of its data as followers. It leaves a living workload as it is.
+    /// Brings back a deleted workload that has a kept copy, with the keepers of its data as
+    /// followers. It leaves a living workload as it is.
     pub(super) fn revive(&mut self, index: u64, key: &WorkloadKey) -> Result<(), Rejection> {
         let Some(mut row) = self.workloads.get(key).filter(|row| row.removed).cloned() else {
             return Ok(());
@@ -133,7 +137,8 @@ impl State {
                 self.prepared.insert(key.clone(), member, Epoch(index));
             }
         } else {
-            // The row has the Secrets, and a standby would start the application before its source does.
+            // The row has the Secrets, and a standby would start the application before its source
+            // does.
             self.end_keeping(index, key);
         }
         self.trust.tombstones.remove(key);

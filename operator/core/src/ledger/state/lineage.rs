@@ -1,4 +1,5 @@
-//! The rules for workloads with `spec.data`: a member with writes that no other member has keeps its objects, as a standby.
+//! The rules for workloads with `spec.data`: a member with writes that no other member has keeps
+//! its objects, as a standby.
 
 use super::{Keep, Removal, State, Workload, outages::DataLoss};
 use crate::{
@@ -41,7 +42,8 @@ impl State {
         })
     }
 
-    /// The epoch at which the source was demoted, once it has confirmed that it takes no more writes.
+    /// The epoch at which the source was demoted, once it has confirmed that it takes no more
+    /// writes.
     pub(crate) fn handover(&self, workload: &WorkloadKey) -> Option<Epoch> {
         let source = &self.lineage(workload)?.source;
         let is_confirmed = self.removals.get(workload, source).is_none();
@@ -61,8 +63,8 @@ impl State {
             && self.removals.get(workload, member).is_some()
     }
 
-    /// Whether no plan may remove the standby in `member`: it has writes of its own, or the primary is down. A revoked member never serves
-    /// its data again.
+    /// Whether no plan may remove the standby in `member`: it has writes of its own, or the primary
+    /// is down. A revoked member never serves its data again.
     pub(crate) fn keeps_data_in(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
         let lineage = self.lineage(workload);
         let may_be_last = self.level >= Level::SAFE_DATA && !self.is_primary_up(workload);
@@ -74,7 +76,8 @@ impl State {
                 .is_some_and(|it| !it.lease.is_revoked())
     }
 
-    /// Whether the row places a workload on its source, on a follower after a handover, or admits a loss.
+    /// Whether the row places a workload on its source, on a follower after a handover, or admits a
+    /// loss.
     pub(super) fn follows_lineage(&self, row: &PlacementChange) -> bool {
         let (workload, member) = (&row.workload, &row.member);
         let Some(lineage) = self.lineage(workload) else {
@@ -101,8 +104,9 @@ impl State {
         }
     }
 
-    /// Makes a primary whose placement was just taken away a standby. It confirms the removal once it takes no more writes.
-    /// A primary that cannot hand over, and whose loss was accepted, removes its objects instead. Both keep their claims.
+    /// Makes a primary whose placement was just taken away a standby. It confirms the removal once
+    /// it takes no more writes. A primary that cannot hand over, and whose loss was accepted,
+    /// removes its objects instead. Both keep their claims.
     pub(super) fn demote(&mut self, index: u64, row: &PlacementChange) {
         let (workload, member, time_ms) = (&row.workload, &row.member, self.time_ms);
         if self.lineage(workload).is_none() {
@@ -141,7 +145,8 @@ impl State {
             return;
         }
         let mut next = Lineage::new(row.member.clone(), Epoch(index));
-        // A member that the owner has named must have data. Without a name, the owner has given up every write.
+        // A member that the owner has named must have data. Without a name, the owner has given up
+        // every write.
         let is_named = self
             .choice(key)
             .is_some_and(|choice| choice.member.is_some());
@@ -195,7 +200,8 @@ impl State {
         }
     }
 
-    /// Lets the other followers replace their files, which may be newer than the position of the rewound member, after they have saved them.
+    /// Lets the other followers replace their files, which may be newer than the position of the
+    /// rewound member, after they have saved them.
     fn follow_rewind(&self, key: &WorkloadKey, next: &mut Lineage) {
         for (name, _) in self.prepared.of(key) {
             if !next.has_own_writes(name) {
@@ -205,7 +211,8 @@ impl State {
         }
     }
 
-    /// The older copy that the member of `row` starts with. An order stays while its member is the source, because it may be unused.
+    /// The older copy that the member of `row` starts with. An order stays while its member is the
+    /// source, because it may be unused.
     fn rewind_under(&self, index: u64, row: &PlacementChange) -> Option<Rewind> {
         let lineage = self.lineage(&row.workload)?;
         let choice = self.choice(&row.workload);
@@ -222,7 +229,8 @@ impl State {
         }
     }
 
-    /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is created again starts where it left its data.
+    /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is
+    /// created again starts where it left its data.
     pub(super) fn edit_lineage(&mut self, index: u64, key: &WorkloadKey) {
         let held = self
             .former_sources
@@ -237,7 +245,8 @@ impl State {
             (Some(_), None) => {
                 let primary = self.placements.of(key).next();
                 let mut lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
-                // The data of a source exists before the first placement, unless an orphaned primary has newer data.
+                // The data of a source exists before the first placement, unless an orphaned
+                // primary has newer data.
                 if let Some(source) = &spec.source
                     && (former.is_none() || held.as_ref() != Some(&source.member))
                 {
@@ -292,7 +301,8 @@ impl State {
         self.require_removal(index, (member, true), key, Keep::Nothing);
     }
 
-    /// The latest time at which a lost source can have taken a write that was not fenced, in milliseconds since 1970.
+    /// The latest time at which a lost source can have taken a write that was not fenced, in
+    /// milliseconds since 1970.
     pub(crate) fn source_lost_ms(&self, lineage: &Lineage) -> u64 {
         let lease = self.members.get(&lineage.source).map(|it| it.lease);
         let mut outages = self.outages.iter();

@@ -17,14 +17,15 @@ const MAX_INVITATIONS: usize = 1_000;
 /// The most open invitations from one member, so that no member can use them all up.
 const MAX_INVITATIONS_OF_ONE: usize = 100;
 
-/// The longest time until an invitation expires, in milliseconds: 31 days. Operators issue them for 30 at most, by their own clocks.
+/// The longest time until an invitation expires, in milliseconds: 31 days. Operators issue them for
+/// 30 at most, by their own clocks.
 const LONGEST_INVITATION_MS: u64 = 31 * 24 * 60 * 60 * 1_000;
 
 /// The longest time until the invitation of a rescue file expires: 366 days.
 const LONGEST_RESCUE_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 
-/// The node id of a founder: the index of the entry that makes it a voter is not known when it is made, and index 1 is
-/// always the blank entry of the first term, which allocates nothing.
+/// The node id of a founder: the index of the entry that makes it a voter is not known when it is
+/// made, and index 1 is always the blank entry of the first term, which allocates nothing.
 pub const FOUNDER_NODE: NodeId = NodeId(1);
 
 impl State {
@@ -55,14 +56,15 @@ impl State {
         owner: OwnerName,
         expires_ms: u64,
     ) -> Result<(), Rejection> {
-        // A leader whose clock is ahead takes all of them for expired, and after its term they are valid again.
+        // A leader whose clock is ahead takes all of them for expired, and after its term they are
+        // valid again.
         let is_full = self.invitations.len() >= MAX_INVITATIONS;
         if is_full || self.level < Level::CLOCK_OF_THE_LEADER {
             let now = self.time_ms;
             self.keep_invitations(|invitation| invitation.expires_ms > now);
         }
-        // Every member can read the public half in the ledger. Issued again by another member, it would change the
-        // newcomer's sponsor.
+        // Every member can read the public half in the ledger. Issued again by another member, it
+        // would change the newcomer's sponsor.
         if self.invitations.contains_key(&invitation) {
             return Err(Rejection::Invalid {
                 reason: "`invitation` must be a new key: another invitation has this one".into(),
@@ -219,7 +221,8 @@ impl State {
         Ok(())
     }
 
-    /// [`Self::may_enter`] for a newcomer that is no witness, and so gets the keys to its owner's Secrets.
+    /// [`Self::may_enter`] for a newcomer that is no witness, and so gets the keys to its owner's
+    /// Secrets.
     pub fn may_enter_as_cluster(
         &self,
         invitation: PublicKey,
@@ -239,7 +242,8 @@ impl State {
         Ok(())
     }
 
-    /// A rescue file is for an owner that cannot invite. At any other time, only a thief needs the file.
+    /// A rescue file is for an owner that cannot invite. At any other time, only a thief needs the
+    /// file.
     fn check_rescue(&self, invitation: PublicKey, row: &Invitation) -> Result<(), Rejection> {
         let rescue = self
             .members
@@ -261,8 +265,8 @@ impl State {
         }
     }
 
-    /// Everything that must hold of a newcomer. Also asked before a command is proposed, so that a stranger is refused
-    /// without an entry in the log.
+    /// Everything that must hold of a newcomer. Also asked before a command is proposed, so that a
+    /// stranger is refused without an entry in the log.
     pub fn may_enter(
         &self,
         invitation: PublicKey,
@@ -308,8 +312,9 @@ impl State {
         Ok(())
     }
 
-    /// Two invitations may be open for a new owner. With the first that is used the owner enters, and from then on only its
-    /// own members may invite for it: the other invitation would let a stranger act in its name.
+    /// Two invitations may be open for a new owner. With the first that is used the owner enters,
+    /// and from then on only its own members may invite for it: the other invitation would let a
+    /// stranger act in its name.
     fn may_vouch(&self, invitation: &Invitation, newcomer: &Newcomer) -> Result<(), Rejection> {
         let sponsor = self.members.get(&invitation.sponsor);
         if sponsor.is_some_and(|sponsor| sponsor.owner == newcomer.owner)
@@ -335,7 +340,8 @@ impl State {
         sponsor: Option<MemberName>,
         voucher: Option<Arc<Voucher>>,
     ) {
-        // A founder votes from the start, at the level that it chose: it is the first configuration.
+        // A founder votes from the start, at the level that it chose: it is the first
+        // configuration.
         let (seat, level) = match sponsor {
             None => {
                 let address = String::new();
@@ -509,8 +515,8 @@ fn own_key(signed: &SignedCommand, newcomer: &Newcomer) -> Result<(), Rejection>
 }
 
 impl State {
-    /// The vouchers that lead from the first member of an owner to `member`, the oldest first: at most as many as the owner has
-    /// members.
+    /// The vouchers that lead from the first member of an owner to `member`, the oldest first: at
+    /// most as many as the owner has members.
     #[must_use]
     pub fn vouchers_for(&self, member: &MemberName) -> Vec<Voucher> {
         let mut vouchers = Vec::new();

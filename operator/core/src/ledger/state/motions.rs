@@ -12,7 +12,8 @@ use crate::{
 /// The most open motions that one owner supports.
 const MAX_SUPPORTED: usize = 8;
 
-/// The most open motions that members are shown: all that seven voting owners can support, and some new owners.
+/// The most open motions that members are shown: all that seven voting owners can support, and some
+/// new owners.
 const MAX_SHOWN: usize = 64;
 
 impl State {
@@ -44,8 +45,8 @@ impl State {
             .any(|row| row.owner == *owner && !row.lease.is_revoked())
     }
 
-    /// Whether `supporters` pass a motion about `subject`: they are most voting owners, or they are all other voting owners and have
-    /// most voters.
+    /// Whether `supporters` pass a motion about `subject`: they are most voting owners, or they are
+    /// all other voting owners and have most voters.
     #[must_use]
     pub fn passes(&self, subject: &OwnerName, supporters: &BTreeSet<OwnerName>) -> bool {
         let voting: BTreeSet<_> = self.votes().collect();
@@ -107,7 +108,8 @@ impl State {
             .map_or(owner, |it| &it.patron)
     }
 
-    /// Notes the owner of a newcomer before its row exists. Returns whether the owner lacks endorsements.
+    /// Notes the owner of a newcomer before its row exists. Returns whether the owner lacks
+    /// endorsements.
     pub(super) fn receive_owner(
         &mut self,
         owner: &OwnerName,

@@ -1,4 +1,5 @@
-//! The last losses of members: the time, the leader, the hosted workloads, the cost, and the return.
+//! The last losses of members: the time, the leader, the hosted workloads, the cost, and the
+//! return.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +35,8 @@ pub struct Outage {
     pub workloads: u32,
     /// How many replicas of them.
     pub replicas: u32,
-    /// Its cost, once all replacements were ready. Stays `None` if there are none, if any never became ready, or if the leader changed
-    /// first.
+    /// Its cost, once all replacements were ready. Stays `None` if there are none, if any never
+    /// became ready, or if the leader changed first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cost: Option<OutageCost>,
     /// When it held a lease again, in milliseconds since 1970.
@@ -52,7 +53,8 @@ pub struct Outage {
 pub struct DataLoss {
     /// The workload.
     pub workload: WorkloadKey,
-    /// All writes before this time were kept, in milliseconds since 1970. `None` if there was no copy.
+    /// All writes before this time were kept, in milliseconds since 1970. `None` if there was no
+    /// copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_ms: Option<u64>,
 }
@@ -102,7 +104,8 @@ impl State {
         self.outages.push_back(outage);
     }
 
-    /// Records the revocation of a primary as an outage, so that the writes that this plan gives up are listed.
+    /// Records the revocation of a primary as an outage, so that the writes that this plan gives up
+    /// are listed.
     pub(super) fn note_revoked_primaries(&mut self, leader: &MemberName, plan: &[PlacementChange]) {
         if self.level < Level::SAFE_DATA {
             return;

@@ -13,9 +13,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Outcome {
-    /// It is done. `index` is the log index of the entry that did it, which is also the epoch, generation or node id it
-    /// allocated. Where nothing had to change, that is an earlier entry: a workload put again as it is keeps its
-    /// generation.
+    /// It is done. `index` is the log index of the entry that did it, which is also the epoch,
+    /// generation or node id it allocated. Where nothing had to change, that is an earlier entry: a
+    /// workload put again as it is keeps its generation.
     Accepted {
         /// Of that entry.
         index: u64,

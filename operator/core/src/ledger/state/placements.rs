@@ -17,7 +17,8 @@ use crate::{
 pub const MAX_PLAN_ROWS: usize = 1_000;
 
 impl Removal {
-    /// Whether a copy of a `Single` workload may run there until its host confirms the removal or is fenced.
+    /// Whether a copy of a `Single` workload may run there until its host confirms the removal or
+    /// is fenced.
     #[must_use]
     pub fn may_run_single(&self) -> bool {
         self.stops && !self.idle
@@ -43,7 +44,8 @@ impl State {
         let rollouts = self.rollouts_in(&changes);
         let keys = changes.iter().map(|row| &row.workload);
         let singles: BTreeSet<_> = keys.filter(|key| self.is_single(key)).cloned().collect();
-        // Removals first: a `Single` that moves is removed from one member before it is placed on another.
+        // Removals first: a `Single` that moves is removed from one member before it is placed on
+        // another.
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());
         for row in removals {
@@ -98,8 +100,8 @@ impl State {
         }) && member.is_some_and(|member| member.generation == row.member_generation)
     }
 
-    /// The rules that hold whatever a planner thinks: only members with a lease get work, and a `Single` is never
-    /// placed while it may still run elsewhere.
+    /// The rules that hold whatever a planner thinks: only members with a lease get work, and a
+    /// `Single` is never placed while it may still run elsewhere.
     fn may_place(&self, row: &PlacementChange) -> bool {
         let holds_lease = self
             .members
@@ -139,8 +141,8 @@ impl State {
             .is_some_and(|(pending, row)| pending.born != row.born)
     }
 
-    /// The member on which another copy than that placed on `member` may run: it is placed there, or not certain to have
-    /// stopped there.
+    /// The member on which another copy than that placed on `member` may run: it is placed there,
+    /// or not certain to have stopped there.
     #[must_use]
     pub fn may_run_elsewhere(
         &self,
@@ -165,8 +167,8 @@ impl State {
             })
     }
 
-    /// Whether `host` has still to remove copies of this workload that the end of its lease does not stop: they were placed
-    /// there when it was no `Single`.
+    /// Whether `host` has still to remove copies of this workload that the end of its lease does
+    /// not stop: they were placed there when it was no `Single`.
     #[must_use]
     pub fn runs_until_removed(&self, workload: &WorkloadKey, host: &MemberName) -> bool {
         let pending = self.removals.get(workload, host);
@@ -183,7 +185,8 @@ impl State {
         surges.flat_map(|surge| &surge.covers).collect()
     }
 
-    /// Takes every copy away, because there will be one only: a host that does not hear of it keeps running them.
+    /// Takes every copy away, because there will be one only: a host that does not hear of it keeps
+    /// running them.
     pub(super) fn take_all_away(&mut self, index: u64, workload: &WorkloadKey) {
         for (host, _) in self.hosts(workload) {
             self.take_away(index, workload, host.clone());
@@ -195,12 +198,13 @@ impl State {
         }
     }
 
-    /// The longest grace period, in seconds, among the `Single` workloads that this member hosts or still removes. It must stop them when
-    /// its lease ends.
+    /// The longest grace period, in seconds, among the `Single` workloads that this member hosts or
+    /// still removes. It must stop them when its lease ends.
     #[must_use]
     pub fn longest_grace_in(&self, member: &MemberName) -> u32 {
         let workloads = self.placements.at(member).chain(self.removals.at(member));
-        // A workload that was a `Single` when it was taken away stops like a `Single`, whatever its mode is now.
+        // A workload that was a `Single` when it was taken away stops like a `Single`, whatever its
+        // mode is now.
         let stops = |key: &WorkloadKey| {
             let removal = self.removals.get(key, member);
             self.is_single(key) || removal.is_some_and(|removal| removal.stops)
@@ -239,8 +243,9 @@ impl State {
         self.placements.insert(workload, member, Arc::new(row));
     }
 
-    /// Remembers the member of a row that takes a share away because it was refused there or not kept ready.
-    /// A job that loses its host for another reason may return to the queues that it has left.
+    /// Remembers the member of a row that takes a share away because it was refused there or not
+    /// kept ready. A job that loses its host for another reason may return to the queues that it
+    /// has left.
     fn avoid(&mut self, row: &PlacementChange) {
         let is_placed = self.placements.get(&row.workload, &row.member).is_some();
         let Some(workload) = self.workloads.get_mut(&row.workload) else {
@@ -325,11 +330,13 @@ impl State {
         Ok(())
     }
 
-    /// Adds a removal for objects that a host has by a decision that this ledger lacks. Does nothing if the workload is placed or being
-    /// removed there, or if it is unknown: then its owner may never have removed it.
+    /// Adds a removal for objects that a host has by a decision that this ledger lacks. Does
+    /// nothing if the workload is placed or being removed there, or if it is unknown: then its
+    /// owner may never have removed it.
     ///
-    /// Only the host's word says that it ran the workload. So its removal is idle: it blocks no `Single`, and permits nothing. It keeps
-    /// the claims, because nothing shows that their data has moved: they may have been retained at a deletion.
+    /// Only the host's word says that it ran the workload. So its removal is idle: it blocks no
+    /// `Single`, and permits nothing. It keeps the claims, because nothing shows that their data
+    /// has moved: they may have been retained at a deletion.
     pub(super) fn reclaim(
         &mut self,
         index: u64,
@@ -355,8 +362,9 @@ impl State {
         self.level >= Level::SAFE_DATA && !is_on(Mutation::CheckStray)
     }
 
-    /// A revoked member's pending removals no longer block the deletion of workloads, but for `Single` ones. All are dropped once it is
-    /// fenced; until then a `Single` must still wait for them.
+    /// A revoked member's pending removals no longer block the deletion of workloads, but for
+    /// `Single` ones. All are dropped once it is fenced; until then a `Single` must still wait for
+    /// them.
     pub(super) fn release_revoked(&mut self, member: &MemberName) {
         let Some(row) = self
             .members
@@ -376,8 +384,8 @@ impl State {
         }
     }
 
-    /// Drops the row of a removed workload once no removal is pending. A revoked host never confirms, so its removal keeps the row only
-    /// until the workload's grace period has passed.
+    /// Drops the row of a removed workload once no removal is pending. A revoked host never
+    /// confirms, so its removal keeps the row only until the workload's grace period has passed.
     pub(super) fn drop_if_removed(&mut self, workload: &WorkloadKey) {
         let removed = self.workloads.get(workload).is_some_and(|row| row.removed);
         let waits = self.level >= Level::REVOKED_STOP_FIRST;

@@ -1,6 +1,8 @@
-//! Standbys: members that have a workload's objects ready at zero replicas, so that a takeover changes only a number.
+//! Standbys: members that have a workload's objects ready at zero replicas, so that a takeover
+//! changes only a number.
 //!
-//! A standby does not count as a running copy, so a `Single` never waits for a standby to stop. A member therefore becomes a standby only when no pod of the workload can run there.
+//! A standby does not count as a running copy, so a `Single` never waits for a standby to stop. A
+//! member therefore becomes a standby only when no pod of the workload can run there.
 
 use super::{Lease, State};
 use crate::{
@@ -9,7 +11,8 @@ use crate::{
 };
 
 impl State {
-    /// Has a member make the objects of a workload. Nothing happens where it may still run, or have something to remove.
+    /// Has a member make the objects of a workload. Nothing happens where it may still run, or have
+    /// something to remove.
     pub(super) fn prepare(&mut self, index: u64, row: PlacementChange) {
         let (workload, host) = (&row.workload, &row.member);
         let lease = self.members.get(host).map(|member| member.lease);

@@ -19,7 +19,8 @@ impl State {
         self.lineage_mut(key)?.quorum.as_deref_mut()
     }
 
-    /// Has the tenure and the synchronous set follow the specification, the leases and the standbys of a workload. It writes only a change.
+    /// Has the tenure and the synchronous set follow the specification, the leases and the standbys
+    /// of a workload. It writes only a change.
     pub(super) fn follow_workload(&mut self, index: u64, key: &WorkloadKey) {
         self.update_tenure(index, key);
         let next = self.next_quorum(Epoch(index), key);
@@ -69,7 +70,8 @@ impl State {
         Some(quorum)
     }
 
-    /// The set once `member` is the source; `None` if nothing proves that it has all acknowledged writes, so that the set begins anew.
+    /// The set once `member` is the source; `None` if nothing proves that it has all acknowledged
+    /// writes, so that the set begins anew.
     pub(super) fn quorum_under(
         &self,
         index: u64,
@@ -82,7 +84,8 @@ impl State {
             return None;
         }
         if lineage.source != *member {
-            // The old source follows after a handover, so commits need not wait for its attestation.
+            // The old source follows after a handover, so commits need not wait for its
+            // attestation.
             if !quorum.is_sealed {
                 quorum.names.insert(lineage.source.clone());
             }
@@ -107,8 +110,9 @@ impl State {
             .then(|| is_follower && quorum.has_all_writes(&row.member))
     }
 
-    /// Whether `member` may start without waiting for the fence in the lost `host`, because no follower acknowledges a commit of that host
-    /// any more. That proves nothing about other pods, or about a database that outlives its lease by a grace period.
+    /// Whether `member` may start without waiting for the fence in the lost `host`, because no
+    /// follower acknowledges a commit of that host any more. That proves nothing about other pods,
+    /// or about a database that outlives its lease by a grace period.
     pub(crate) fn is_sealed_off(
         &self,
         key: &WorkloadKey,
@@ -131,7 +135,8 @@ impl State {
             && workload.is_some_and(|row| row.stops_hard() && row.spec.runs_only_its_database())
     }
 
-    /// Whether the row makes a follower that has all writes and cannot host the source of a handover.
+    /// Whether the row makes a follower that has all writes and cannot host the source of a
+    /// handover.
     pub(super) fn is_relay(&self, row: &PlacementChange) -> bool {
         let key = &row.workload;
         !self.placements.has(key)
@@ -166,7 +171,8 @@ impl State {
         )))
     }
 
-    /// The attestations after the loss of `members`, as if each living follower had been current. A lost follower stays awaited.
+    /// The attestations after the loss of `members`, as if each living follower had been current. A
+    /// lost follower stays awaited.
     pub(crate) fn suppose_sealed(&mut self, members: &BTreeSet<MemberName>) {
         let hosted = members.iter().flat_map(|member| self.placements.at(member));
         let sealed = hosted.filter(|key| self.quorum(key).is_some());
@@ -181,7 +187,8 @@ impl State {
         }
     }
 
-    /// Records that `member` has done its duty of `epoch`. A late or repeated attestation changes nothing.
+    /// Records that `member` has done its duty of `epoch`. A late or repeated attestation changes
+    /// nothing.
     pub(crate) fn attest(
         &mut self,
         index: u64,

@@ -1,4 +1,5 @@
-//! The quotas of teams. They count the requests of specifications and not of placements, so a failover needs no quota.
+//! The quotas of teams. They count the requests of specifications and not of placements, so a
+//! failover needs no quota.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,8 @@ use crate::{
     workload::Mode,
 };
 
-/// The most quotas of all members together, about 10 MB at the most. One member takes at most three quarters of the free room.
+/// The most quotas of all members together, about 10 MB at the most. One member takes at most three
+/// quarters of the free room.
 const MAX_QUOTAS: usize = 4_000;
 
 /// The most workloads that the use of a quota names as uncounted.
@@ -79,7 +81,8 @@ impl State {
         }
     }
 
-    /// Refuses an edit that raises a request above the quota. A job that has not started only has to fit the empty quota.
+    /// Refuses an edit that raises a request above the quota. A job that has not started only has
+    /// to fit the empty quota.
     pub(super) fn check_quota(
         &self,
         key: &WorkloadKey,
@@ -106,7 +109,8 @@ impl State {
         }
     }
 
-    /// Why the quota keeps a waiting job from its first host, or a `Duplicated` workload from so many more hosts.
+    /// Why the quota keeps a waiting job from its first host, or a `Duplicated` workload from so
+    /// many more hosts.
     pub(crate) fn quota_objection(&self, key: &WorkloadKey, more_hosts: u32) -> Option<String> {
         let (hard, workload) = (self.limits(&Team::of(key))?, self.workloads.get(key)?);
         let hosts = if self.waits_for_quota(key, workload) {
@@ -121,7 +125,8 @@ impl State {
         excess(&hard, &others, &self.use_of(key, workload), &asked)
     }
 
-    /// The resources for which a waiting job exceeds the quota; none if it would also exceed the quota after the end of all other jobs.
+    /// The resources for which a waiting job exceeds the quota; none if it would also exceed the
+    /// quota after the end of all other jobs.
     pub(crate) fn awaited_from_jobs(&self, key: &WorkloadKey) -> BTreeSet<String> {
         let team = Team::of(key);
         let (Some(hard), Some(job)) = (self.limits(&team), self.workloads.get(key)) else {
@@ -215,7 +220,8 @@ impl State {
             .repeated(self.counted_hosts(key, workload).max(1))
     }
 
-    /// Whether it is a job that was never placed. A job keeps its part of the quota between two hosts.
+    /// Whether it is a job that was never placed. A job keeps its part of the quota between two
+    /// hosts.
     fn waits_for_quota(&self, key: &WorkloadKey, workload: &Workload) -> bool {
         workload.is_open_job()
             && workload.spec.placement.mode != Mode::Duplicated
@@ -223,7 +229,8 @@ impl State {
             && !self.history.contains_key(key)
     }
 
-    /// The hosts of a `Duplicated` workload, without the hosts that need a replacement. Other workloads count once.
+    /// The hosts of a `Duplicated` workload, without the hosts that need a replacement. Other
+    /// workloads count once.
     fn counted_hosts(&self, key: &WorkloadKey, workload: &Workload) -> u32 {
         if workload.newest().placement.mode != Mode::Duplicated {
             return 1;
@@ -250,7 +257,8 @@ impl State {
     }
 }
 
-/// Refuses pods that the quota cannot count. A workload that had such pods before can still be edited, so that its Secrets can be sealed anew.
+/// Refuses pods that the quota cannot count. A workload that had such pods before can still be
+/// edited, so that its Secrets can be sealed anew.
 fn check_countable(
     hard: &Amounts,
     before: Option<&Workload>,

@@ -1,4 +1,5 @@
-//! The stages of a rollout. They follow from the hosts' signed verdicts alone, so a leader can delay a rollout and cannot promote it.
+//! The stages of a rollout. They follow from the hosts' signed verdicts alone, so a leader can
+//! delay a rollout and cannot promote it.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -22,7 +23,8 @@ impl Workload {
         Some(&mut self.rollout.as_mut()?.progress)
     }
 
-    /// Notes that `member` now runs the workload. A promoted follower may migrate the data, so it no longer reverts like a follower.
+    /// Notes that `member` now runs the workload. A promoted follower may migrate the data, so it
+    /// no longer reverts like a follower.
     pub(super) fn note_running(&mut self, member: &MemberName) {
         if let Some(Rollout { newest, progress }) = self.rollout.as_deref_mut()
             && let Some(host) = progress.hosts.get_mut(member)
@@ -51,7 +53,8 @@ impl State {
         Some(rollout.progress.assignment(&rollout.newest, member))
     }
 
-    /// Adds the objects of a host's revision to its share, which was planned on the stable revision or on an earlier one.
+    /// Adds the objects of a host's revision to its share, which was planned on the stable revision
+    /// or on an earlier one.
     pub(crate) fn complete_share(&self, key: &WorkloadKey, member: &MemberName, share: &mut Share) {
         let Some(row) = self.workloads.get(key) else {
             return;
@@ -137,7 +140,8 @@ impl State {
         Ok((stable, Some(Box::new(Rollout { newest, progress }))))
     }
 
-    /// Refuses `feature` while a host or a member of the owner has an operator that does not know it.
+    /// Refuses `feature` while a host or a member of the owner has an operator that does not know
+    /// it.
     pub(super) fn check_operators(
         &self,
         key: &WorkloadKey,
@@ -163,7 +167,8 @@ impl State {
         }
     }
 
-    /// Records the verdict of a host. A failure is final, and a host that has passed can still fail.
+    /// Records the verdict of a host. A failure is final, and a host that has passed can still
+    /// fail.
     pub(super) fn judge(
         &mut self,
         member: &MemberName,
@@ -213,7 +218,8 @@ impl State {
             .collect()
     }
 
-    /// Takes a host out of its stage when a plan removes its placement, unless the revision may be the cause.
+    /// Takes a host out of its stage when a plan removes its placement, unless the revision may be
+    /// the cause.
     pub(super) fn leave_stage(&mut self, row: &PlacementChange) {
         let (key, member) = (&row.workload, &row.member);
         let is_healthy = self
@@ -259,7 +265,8 @@ impl State {
         (rollout.progress.phase == Phase::RollingOut).then_some(rollout)
     }
 
-    /// Once all updated hosts have passed: opens the next stage, asks for its approval, or makes the revision stable.
+    /// Once all updated hosts have passed: opens the next stage, asks for its approval, or makes
+    /// the revision stable.
     pub(super) fn advance_rollout(&mut self, key: &WorkloadKey) {
         let Some(Rollout { newest, progress }) = self.open_rollout(key) else {
             return;
@@ -295,7 +302,8 @@ impl State {
         }
     }
 
-    /// The hosts of the next stage; none if the rollout is over. `None` while it has to wait for a host.
+    /// The hosts of the next stage; none if the rollout is over. `None` while it has to wait for a
+    /// host.
     fn next_hosts(
         &self,
         key: &WorkloadKey,
@@ -361,7 +369,8 @@ impl State {
         hosts.into_iter().map(|(name, _)| name).collect()
     }
 
-    /// The hosts among `waiting` that a stage takes. `updated` is the number of hosts in the earlier stages.
+    /// The hosts among `waiting` that a stage takes. `updated` is the number of hosts in the
+    /// earlier stages.
     fn choose_hosts<'a>(
         &self,
         newest: &WorkloadSpec,
@@ -394,7 +403,8 @@ impl State {
         waiting
     }
 
-    /// The next member of a database: each follower alone, and then the primary while an updated follower lives.
+    /// The next member of a database: each follower alone, and then the primary while an updated
+    /// follower lives.
     fn next_instance<'a>(
         &'a self,
         key: &WorkloadKey,

@@ -13,19 +13,21 @@ const MAX_WORKLOADS: usize = 100_000;
 /// How many bytes an operator may use that has not said it: the limit in the chart.
 const USUAL_MEMORY: u64 = 512 * 1024 * 1024;
 
-/// The bytes of a voter's memory for each byte of a workload. A typical workload takes 8 and a crafted workload 17. Writing a snapshot
-/// takes 2 more, and the rest is for everything else.
+/// The bytes of a voter's memory for each byte of a workload. A typical workload takes 8 and a
+/// crafted workload 17. Writing a snapshot takes 2 more, and the rest is for everything else.
 const MEMORY_PER_BYTE: u64 = 24;
 
-/// An owner's workloads may take this many times the space that remains free. So each owner leaves a part for the next, however many owners
-/// try. From the queues of switches: Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998.
+/// An owner's workloads may take this many times the space that remains free. So each owner leaves
+/// a part for the next, however many owners try. From the queues of switches: Choudhury and Hahne,
+/// "Dynamic queue length thresholds for shared-memory packet switches", 1998.
 const TIMES_FREE: u64 = 3;
 
-/// The most members of a federation, revoked members included: twice the size that a leader is measured for.
+/// The most members of a federation, revoked members included: twice the size that a leader is
+/// measured for.
 const MAX_MEMBERS: usize = 20_000;
 
-/// The largest command of a member that is no workload, in bytes. The API server of a cluster with thousands of definitions serves kinds that
-/// take half of it.
+/// The largest command of a member that is no workload, in bytes. The API server of a cluster with
+/// thousands of definitions serves kinds that take half of it.
 const MAX_OTHER_BYTES: usize = 512 * 1024;
 
 impl State {
@@ -58,8 +60,8 @@ impl State {
         Ok(())
     }
 
-    /// The byte budget of all workloads, by the memory of a majority of the voters. So no single voter can block new workloads or exhaust
-    /// the memory of the other voters.
+    /// The byte budget of all workloads, by the memory of a majority of the voters. So no single
+    /// voter can block new workloads or exhaust the memory of the other voters.
     pub(super) fn bytes_for_workloads(&self) -> u64 {
         let voters = self.voters.iter().filter_map(|node| self.member_at(*node));
         let memory = voters.map(|(_, member)| match member.memory {
@@ -72,7 +74,8 @@ impl State {
         memory.get(least_of_majority).unwrap_or(&USUAL_MEMORY) / MEMORY_PER_BYTE
     }
 
-    /// Whether there is room for one more member of `owner`. Owners that are not endorsed count for the owner that brought them.
+    /// Whether there is room for one more member of `owner`. Owners that are not endorsed count for
+    /// the owner that brought them.
     pub(super) fn check_members(
         &self,
         owner: &OwnerName,

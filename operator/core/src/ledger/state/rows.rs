@@ -61,8 +61,8 @@ impl Issuer {
 pub struct Counter {
     /// The last number applied.
     pub sequence: u64,
-    /// The digest of the command with that number. Another command with the same number is no retry, and must not get its
-    /// answer.
+    /// The digest of the command with that number. Another command with the same number is no
+    /// retry, and must not get its answer.
     pub asked: Option<Digest>,
     /// Its outcome, so that a retry gets the answer that it missed.
     pub outcome: Option<Outcome>,
@@ -112,7 +112,8 @@ pub struct Member {
     /// Its gateway, while that is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
-    /// The lost or revoked lease under which its workloads with `failover.hardStop` are known to have stopped.
+    /// The lost or revoked lease under which its workloads with `failover.hardStop` are known to
+    /// have stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hard_stopped: Option<Epoch>,
     /// Its seat in the Raft group, where it offered to vote.
@@ -130,13 +131,15 @@ impl Member {
         self.trust.is_witness
     }
 
-    /// The value of a label of the member called `name`: an attested label, or a label of [`Attributes::label`].
+    /// The value of a label of the member called `name`: an attested label, or a label of
+    /// [`Attributes::label`].
     #[must_use]
     pub fn label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
         self.label_with(&self.trust.attested.valid, name, key)
     }
 
-    /// The same without the attested labels that expire within a day. Placements follow these labels, so that workloads leave in time.
+    /// The same without the attested labels that expire within a day. Placements follow these
+    /// labels, so that workloads leave in time.
     pub(crate) fn lasting_label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
         self.label_with(&self.trust.attested.lasting, name, key)
     }
@@ -184,7 +187,8 @@ pub struct Seat {
     pub address: String,
 }
 
-/// A member's right to run its placements. The epoch is the index of the entry that gave or took it.
+/// A member's right to run its placements. The epoch is the index of the entry that gave or took
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Lease {
@@ -193,7 +197,8 @@ pub enum Lease {
         /// The index of the entry that granted or ended it.
         epoch: Epoch,
     },
-    /// Expired by agreement. `fenced` once enough time has passed that even a member cut off has stopped its `Single`s.
+    /// Expired by agreement. `fenced` once enough time has passed that even a member cut off has
+    /// stopped its `Single`s.
     Lost {
         /// The index of the entry that granted or ended it.
         epoch: Epoch,
@@ -230,7 +235,8 @@ impl Lease {
         matches!(self, Self::Revoked { .. })
     }
 
-    /// Whether it is certain, without the member's confirmation, that its `Single` workloads have stopped.
+    /// Whether it is certain, without the member's confirmation, that its `Single` workloads have
+    /// stopped.
     #[must_use]
     pub fn is_fenced(self) -> bool {
         matches!(
@@ -266,15 +272,18 @@ pub struct Invitation {
     into = "StoredWorkload"
 )]
 pub struct Workload {
-    /// The command that last changed it, with its author's signature. A host verifies it before it applies anything.
+    /// The command that last changed it, with its author's signature. A host verifies it before it
+    /// applies anything.
     pub proof: Arc<SignedCommand>,
-    /// The specification in `proof`, at its stable revision. The planner plans on it, so a revision under test moves nothing.
+    /// The specification in `proof`, at its stable revision. The planner plans on it, so a revision
+    /// under test moves nothing.
     pub spec: Arc<WorkloadSpec>,
     /// The member whose API server received the last change.
     pub home: MemberName,
     /// When it last changed.
     pub generation: Generation,
-    /// When it was first put. A workload that is deleted and put again under its name is another one.
+    /// When it was first put. A workload that is deleted and put again under its name is another
+    /// one.
     pub born: Generation,
     /// Set when its owner wants it gone; the row goes when the last host has confirmed.
     pub removed: bool,
@@ -282,10 +291,12 @@ pub struct Workload {
     pub completed: BTreeMap<ManifestId, Completion>,
     /// Its objects that have failed for good, by manifest. They are not run again either.
     pub failed: BTreeMap<ManifestId, FailedTask>,
-    /// The members that lost their share because they refused it, each with its message. Cleared by the next edit.
+    /// The members that lost their share because they refused it, each with its message. Cleared by
+    /// the next edit.
     pub avoided: BTreeMap<MemberName, String>,
-    /// The longest grace period that any specification under this name had, in seconds: a member that was lost may run an
-    /// older one than the last. It is 0 for a hard stop only if no other version may still run.
+    /// The longest grace period that any specification under this name had, in seconds: a member
+    /// that was lost may run an older one than the last. It is 0 for a hard stop only if no other
+    /// version may still run.
     pub longest_grace: u32,
     /// Where its data is, with `spec.data`.
     pub lineage: Option<Lineage>,
@@ -475,17 +486,19 @@ pub struct Removal {
     /// Whether it stops by itself when the host's lease ends: it was placed as a `Single`.
     #[serde(default)]
     pub stops: bool,
-    /// Whether nothing of it runs there: its objects were only ready, or only the host itself says that it has any.
+    /// Whether nothing of it runs there: its objects were only ready, or only the host itself says
+    /// that it has any.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
-    /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on. With `deleted`, see
-    /// [`Self::keeps_copy`].
+    /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`]
+    /// on. With `deleted`, see [`Self::keeps_copy`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub moves: bool,
     /// Whether the workload was deleted. From [`Level::DELETIONS`] on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deleted: bool,
-    /// Whether the host deletes the claims that earlier removals have kept. From [`Level::FORMER_COPIES`] on.
+    /// Whether the host deletes the claims that earlier removals have kept. From
+    /// [`Level::FORMER_COPIES`] on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub erases: bool,
 }
@@ -541,7 +554,8 @@ pub struct MemberTrust {
     /// The open invitation of its rescue file.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rescue: Option<Rescue>,
-    /// Whether a rescue file has admitted it or its sponsor, so that no earlier cluster of its owner has vouched for it.
+    /// Whether a rescue file has admitted it or its sponsor, so that no earlier cluster of its
+    /// owner has vouched for it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_rescuer: bool,
     /// The rotations that led to its key, the newest first.

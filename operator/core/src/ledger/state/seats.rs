@@ -8,8 +8,8 @@ use crate::{
 };
 
 impl State {
-    /// A member that already sits keeps neither its seat nor its node id: it asks again only when its volume is new
-    /// (docs/adr/0003), and a node id belongs to one volume for ever.
+    /// A member that already sits keeps neither its seat nor its node id: it asks again only when
+    /// its volume is new (docs/adr/0003), and a node id belongs to one volume for ever.
     pub(super) fn volunteer(
         &mut self,
         index: u64,
@@ -29,7 +29,8 @@ impl State {
         Ok(())
     }
 
-    /// Also of a founder, whose seat exists before its address is in the ledger. No plan is decided on an address, so the member's generation stays.
+    /// Also of a founder, whose seat exists before its address is in the ledger. No plan is decided
+    /// on an address, so the member's generation stays.
     pub(super) fn change_address(
         &mut self,
         issuer: &MemberName,

@@ -7,7 +7,8 @@ use crate::{
 };
 
 impl State {
-    /// The source's pods run whatever the ledger decides, unless they are held. So no edit may begin or end that hold's job.
+    /// The source's pods run whatever the ledger decides, unless they are held. So no edit may
+    /// begin or end that hold's job.
     pub(super) fn check_source(
         &self,
         (key, home): (&WorkloadKey, &MemberName),
@@ -89,7 +90,8 @@ impl State {
         Err(Rejection::invalid(objection))
     }
 
-    /// A deletion lets the application start in its source, and deletes the copies in the other members.
+    /// A deletion lets the application start in its source, and deletes the copies in the other
+    /// members.
     pub(super) fn check_data_is_in_source(&self, key: &WorkloadKey) -> Result<(), Rejection> {
         let source = self
             .workloads

@@ -21,13 +21,15 @@ use crate::{
     usage::{Amounts, Team},
 };
 
-/// Workloads leave a member this long before its label expires. Afterwards a primary would lack the key to hand its data over.
+/// Workloads leave a member this long before its label expires. Afterwards a primary would lack the
+/// key to hand its data over.
 const LEAVE_BEFORE_MS: u64 = 24 * 3_600_000;
 
 /// How far an issuer's clock may be ahead of the leader's.
 const MAX_AHEAD_MS: u64 = 5 * 60_000;
 
-/// The most members of one owner with an open vote. One cluster is enough, and a repository may sync several.
+/// The most members of one owner with an open vote. One cluster is enough, and a repository may
+/// sync several.
 const MAX_VOTES: usize = 16;
 
 /// The claims that count only while they equal the member's own field.
@@ -116,7 +118,8 @@ impl State {
         Ok(())
     }
 
-    /// Each owner's highest revision. `None` if its clusters have different content under that number.
+    /// Each owner's highest revision. `None` if its clusters have different content under that
+    /// number.
     pub(crate) fn owners_votes(&self) -> BTreeMap<&OwnerName, Option<&Arc<Rules>>> {
         let mut highest: BTreeMap<_, (&Arc<Rules>, bool)> = BTreeMap::new();
         for (name, rules) in &self.standards.votes {

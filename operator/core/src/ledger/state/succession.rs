@@ -1,6 +1,8 @@
 //! The recovery of a ledger after the permanent loss of most of its voters.
 //!
-//! No log entry can decide the recovery, because no majority is left to commit an entry. Each owner decides it for their own cluster (docs/adr/0026): one replica continues as the whole ledger, and the remaining members follow that replica.
+//! No log entry can decide the recovery, because no majority is left to commit an entry. Each owner
+//! decides it for their own cluster (docs/adr/0026): one replica continues as the whole ledger, and
+//! the remaining members follow that replica.
 
 use std::sync::Arc;
 
@@ -13,8 +15,9 @@ use crate::{
     level::Level,
 };
 
-/// The gap between the last index of a recovered replica and its successor's first. The lost voters may have decided more, and hosts refuse
-/// an epoch below an epoch that they have seen. At a thousand entries a second, a ledger needs eleven days for this gap.
+/// The gap between the last index of a recovered replica and its successor's first. The lost voters
+/// may have decided more, and hosts refuse an epoch below an epoch that they have seen. At a
+/// thousand entries a second, a ledger needs eleven days for this gap.
 pub const AHEAD: u64 = 1_000_000_000;
 
 /// The record that a ledger was recovered without a majority of its voters.
@@ -29,11 +32,13 @@ pub struct Succession {
 }
 
 impl State {
-    /// The state with which the ledger goes on in `term`, with the member `heir` at `address` as its only voter. `None` if that is
-    /// no member, or was revoked. `since` is the first index of the ledger that is gone, or 0: this state may be a backup of an earlier one.
+    /// The state with which the ledger goes on in `term`, with the member `heir` at `address` as
+    /// its only voter. `None` if that is no member, or was revoked. `since` is the first index of
+    /// the ledger that is gone, or 0: this state may be a backup of an earlier one.
     ///
-    /// No other member keeps a seat: the other replicas belong to the old ledger. Leases find the lost members as usual. All placements get
-    /// a new epoch, because their hosts may have seen later epochs from the lost voters.
+    /// No other member keeps a seat: the other replicas belong to the old ledger. Leases find the
+    /// lost members as usual. All placements get a new epoch, because their hosts may have seen
+    /// later epochs from the lost voters.
     #[must_use]
     pub fn succeeded(
         &self,

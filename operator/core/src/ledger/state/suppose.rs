@@ -1,4 +1,5 @@
-//! Applies the rules of commands to a copy of the state, without signed envelopes. Simulations and the planner's tests use these functions.
+//! Applies the rules of commands to a copy of the state, without signed envelopes. Simulations and
+//! the planner's tests use these functions.
 //!
 //! Each function has the effect of the command that it names, from an authorized issuer.
 

@@ -28,7 +28,8 @@ impl State {
         }))
     }
 
-    /// Follows the specification, the placement and the followers of a workload. It writes only a change.
+    /// Follows the specification, the placement and the followers of a workload. It writes only a
+    /// change.
     pub(super) fn update_tenure(&mut self, index: u64, key: &WorkloadKey) {
         let next = self.next_tenure(Epoch(index), key);
         if next.as_ref() != self.tenure(key)
@@ -79,7 +80,8 @@ impl State {
         Some(tenure)
     }
 
-    /// Until the new host has confirmed its terms, its predecessor may run on promises. So the predecessor's successors still bind.
+    /// Until the new host has confirmed its terms, its predecessor may run on promises. So the
+    /// predecessor's successors still bind.
     fn tenure_after(&self, last: &Tenure, host: &MemberName, now: Epoch) -> Tenure {
         let mut next = Tenure::new(host.clone(), now);
         next.is_pinned = last.is_pinned;
@@ -93,7 +95,8 @@ impl State {
         next
     }
 
-    /// Whether `host` has confirmed its stop. The ledger drops the removals of a revoked member without that.
+    /// Whether `host` has confirmed its stop. The ledger drops the removals of a revoked member
+    /// without that.
     fn has_left(&self, key: &WorkloadKey, host: &MemberName) -> bool {
         self.placements.get(key, host).is_none()
             && self.removals.get(key, host).is_none()
@@ -135,7 +138,8 @@ impl State {
         }
     }
 
-    /// Records that `host` and its fences count on no terms from before `epoch`. A late confirmation changes nothing.
+    /// Records that `host` and its fences count on no terms from before `epoch`. A late
+    /// confirmation changes nothing.
     pub(crate) fn confirm_terms(&mut self, host: &MemberName, key: &WorkloadKey, epoch: Epoch) {
         let is_current = self
             .tenure(key)
@@ -255,13 +259,15 @@ impl State {
             && !self.has_lapsed(key, Lapse::Patience)
     }
 
-    /// Whether gateways keep calling a lost host: it may still serve, or its mover may show that it lives.
+    /// Whether gateways keep calling a lost host: it may still serve, or its mover may show that it
+    /// lives.
     pub(crate) fn stays_reachable(&self, key: &WorkloadKey, member: &MemberName) -> bool {
         let has_mover = self.data_rules(key).is_some_and(DataRules::copies_volumes);
         self.may_still_host(key, member) && (has_mover || self.is_patient(key, member))
     }
 
-    /// Whether `member` may replace a host that has confirmed no stop, once that host has had its time.
+    /// Whether `member` may replace a host that has confirmed no stop, once that host has had its
+    /// time.
     pub(crate) fn is_successor(&self, key: &WorkloadKey, member: &MemberName) -> bool {
         self.tenure(key)
             .is_none_or(|tenure| tenure.binding.admit(member))

@@ -63,7 +63,8 @@ impl State {
         }
     }
 
-    /// An upgrade must not take the protection from a workload that has a follower in a renamed namespace.
+    /// An upgrade must not take the protection from a workload that has a follower in a renamed
+    /// namespace.
     fn tolerate_renames(&mut self) {
         let followed = self
             .workloads

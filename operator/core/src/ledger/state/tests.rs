@@ -1,6 +1,7 @@
 //! The rules of the ledger, each by what comes of a command.
 //!
-//! This file is the vocabulary: a few members, one workload, and how they ask. The rules are in `tests/`.
+//! This file is the vocabulary: a few members, one workload, and how they ask. The rules are in
+//! `tests/`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -50,8 +51,8 @@ const FEDERATION: FederationId = FederationId([7; 16]);
 /// The wall clock of every entry here.
 const NOW_MS: u64 = 1_000;
 
-/// The members in the order in which they enter: name, owner and the number of the sponsor. A member's number is its
-/// place in this list, from 1, and the seed of its key.
+/// The members in the order in which they enter: name, owner and the number of the sponsor. A
+/// member's number is its place in this list, from 1, and the seed of its key.
 const MEMBERS: [(&str, &str, u8); 4] = [
     ("one", "acme", 0),
     ("two", "beta", 1),
@@ -210,7 +211,8 @@ impl Ledger {
         why
     }
 
-    /// The state without what every entry changes: its index, the chain's head, the clock and the issuer's numbering.
+    /// The state without what every entry changes: its index, the chain's head, the clock and the
+    /// issuer's numbering.
     fn decided(&self) -> State {
         let State {
             index,
@@ -317,7 +319,8 @@ impl Ledger {
         self.assign(rows)
     }
 
-    /// Where [`WEB`] runs and where it has to be removed, by epoch: `one runs 1 since 5; two removes since 7`.
+    /// Where [`WEB`] runs and where it has to be removed, by epoch:
+    /// `one runs 1 since 5; two removes since 7`.
     fn hosts(&self) -> String {
         let key = workload(WEB);
         let runs = self.state.placements.of(&key);

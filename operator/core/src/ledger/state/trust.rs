@@ -40,7 +40,8 @@ pub struct Trust {
     pub(crate) circles: OrdMap<Digest, Arc<Circle>>,
     /// The last entry that may have changed the readers of a circle.
     pub(crate) readers_changed: u64,
-    /// The last entry that took Secret values in clear out of the state. Each replica erases its older entries and snapshots.
+    /// The last entry that took Secret values in clear out of the state. Each replica erases its
+    /// older entries and snapshots.
     pub erase_up_to: u64,
 }
 
@@ -163,7 +164,8 @@ impl State {
         }
     }
 
-    /// Whether the owner deleted a workload that had generation `after`. Lower levels kept no tombstones.
+    /// Whether the owner deleted a workload that had generation `after`. Lower levels kept no
+    /// tombstones.
     pub(crate) fn was_deleted(&self, key: &WorkloadKey, after: Generation) -> bool {
         let is_gone = self.workloads.get(key).is_none_or(|row| row.removed);
         is_gone
@@ -171,7 +173,8 @@ impl State {
                 || self.trust.tombstones.get(key).is_some_and(|at| *at > after))
     }
 
-    /// Has replicas erase their history if the row of `key`, which is about to go, has Secret values in clear.
+    /// Has replicas erase their history if the row of `key`, which is about to go, has Secret
+    /// values in clear.
     pub(super) fn erase_clear_values(&mut self, key: &WorkloadKey) {
         if self.level >= Level::TRUST
             && self

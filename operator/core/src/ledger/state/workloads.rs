@@ -50,7 +50,8 @@ impl State {
         if removed && (base.0 > 0 || !self.keepers(key).is_empty()) {
             return Err(Rejection::BeingRemoved);
         }
-        // A workload under the name of a removed workload is a new workload. The pending removals of the old workload stay.
+        // A workload under the name of a removed workload is a new workload. The pending removals
+        // of the old workload stay.
         let existing = existing.filter(|_| !removed);
         // After a rotation the home signs its workloads again.
         let is_signed = |row: &Workload| {
@@ -210,7 +211,8 @@ impl State {
         Ok(())
     }
 
-    /// Records that these objects have failed permanently. Objects that left the manifests are ignored.
+    /// Records that these objects have failed permanently. Objects that left the manifests are
+    /// ignored.
     pub(crate) fn fail(
         &mut self,
         member: &MemberName,
@@ -230,8 +232,9 @@ impl State {
         Ok(())
     }
 
-    /// Notes as failed the jobs that allow no retry and may have started where this row takes them away: the member was lost or drained,
-    /// does not keep them ready, or made room for others. A job that is moved by an edit of its author starts again.
+    /// Notes as failed the jobs that allow no retry and may have started where this row takes them
+    /// away: the member was lost or drained, does not keep them ready, or made room for others. A
+    /// job that is moved by an edit of its author starts again.
     pub(super) fn fail_interrupted(&mut self, row: &PlacementChange) {
         let is_interrupted = matches!(
             row.reason,
@@ -335,7 +338,8 @@ impl Workload {
     }
 }
 
-/// The tasks of `spec` that need not run: unchanged tasks that have completed, and hooks for another occasion.
+/// The tasks of `spec` that need not run: unchanged tasks that have completed, and hooks for
+/// another occasion.
 fn completions_after_edit(
     existing: Option<&Workload>,
     spec: &WorkloadSpec,
@@ -382,8 +386,8 @@ fn is_manifest(spec: &WorkloadSpec, id: &ManifestId, digest: &Digest) -> bool {
 }
 
 impl Workload {
-    /// Whether it may surge now: its specification allows it, and all its tasks that end have ended. A running task would be given up with
-    /// its host.
+    /// Whether it may surge now: its specification allows it, and all its tasks that end have
+    /// ended. A running task would be given up with its host.
     #[must_use]
     pub fn may_surge(&self) -> bool {
         let is_over = |id: &ManifestId| !id.group_kind.ends() || self.has_ended(id);
@@ -404,7 +408,8 @@ impl Workload {
             && self.spec.manifests.iter().any(is_open)
     }
 
-    /// Whether it is a job that has succeeded. In mode `Duplicated`, each new host would run it again.
+    /// Whether it is a job that has succeeded. In mode `Duplicated`, each new host would run it
+    /// again.
     pub(crate) fn is_complete_job(&self) -> bool {
         let is_done = |manifest: &Manifest| {
             !manifest.can_complete() || self.completed.contains_key(&manifest.id())
@@ -430,7 +435,8 @@ impl Workload {
             .collect()
     }
 
-    /// Whether it may ever move to other members to be divided more evenly, or because these should have some.
+    /// Whether it may ever move to other members to be divided more evenly, or because these should
+    /// have some.
     #[must_use]
     pub fn rebalances(&self) -> bool {
         let rules = &self.spec.placement;

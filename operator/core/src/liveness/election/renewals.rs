@@ -1,4 +1,5 @@
-//! Detects a slow leader: a voter that follows measures how long the leader takes to renew the lease of the voter's own member (docs/adr/0047).
+//! Detects a slow leader: a voter that follows measures how long the leader takes to renew the
+//! lease of the voter's own member (docs/adr/0047).
 //!
 //! ```text
 //!  heartbeat sent ── limit ──► complaint ── a candidate asks ──► withdrawal ── most voters withdraw ──► election
@@ -9,7 +10,8 @@ use std::{collections::VecDeque, time::Duration};
 use super::LEADER_LEASE;
 use crate::timings::Timings;
 
-/// The minimum time limit for a renewal. Even with the longest round trip, a heartbeat is acknowledged sooner.
+/// The minimum time limit for a renewal. Even with the longest round trip, a heartbeat is
+/// acknowledged sooner.
 const LEAST_LIMIT: Duration = Duration::from_secs(1);
 
 /// The limit for the first renewal of a term, in which all members attach at once.
@@ -18,7 +20,8 @@ const FIRST_LIMIT: Duration = Duration::from_secs(10);
 /// How long a complaint counts towards the time limit for the leaders of later terms.
 const REMEMBERED: Duration = Duration::from_mins(2);
 
-/// The maximum number of times that the limit doubles. It doubles with each remembered complaint but the first, so that a load that overwhelms every leader causes no chain of elections.
+/// The maximum number of times that the limit doubles. It doubles with each remembered complaint
+/// but the first, so that a load that overwhelms every leader causes no chain of elections.
 const MOST_DOUBLINGS: usize = 5;
 
 /// A voter's record of its leader's lease renewals. All times are on the voter's monotonic clock.
@@ -27,7 +30,8 @@ pub struct Renewals {
     /// The term of the leader, and when this voter began to follow it.
     term: u64,
     followed: Duration,
-    /// The time since which this voter has waited for a renewal. `None` while another voter relays the member's heartbeats, because that voter may cause the delay.
+    /// The time since which this voter has waited for a renewal. `None` while another voter relays
+    /// the member's heartbeats, because that voter may cause the delay.
     owed_since: Option<Duration>,
     /// The timings of the last renewal in this term.
     timings: Option<Timings>,
@@ -58,7 +62,8 @@ impl Renewals {
         self.owed_since.get_or_insert(now);
     }
 
-    /// Records that the leader acknowledged a heartbeat that the member sent through this voter at `sent`.
+    /// Records that the leader acknowledged a heartbeat that the member sent through this voter at
+    /// `sent`.
     pub fn renewed(&mut self, sent: Duration, timings: Timings) {
         if sent >= self.followed {
             self.owed_since = self.owed_since.max(Some(sent));
@@ -72,12 +77,14 @@ impl Renewals {
         self.timings = Some(timings);
     }
 
-    /// Extends the leader's deadline by `pause`, the time for which this voter's own process was paused.
+    /// Extends the leader's deadline by `pause`, the time for which this voter's own process was
+    /// paused.
     pub fn excuse(&mut self, pause: Duration) {
         self.owed_since = self.owed_since.map(|since| since + pause);
     }
 
-    /// Returns the deadline for the leader's next renewal. At that deadline, three quarters of the time between the next heartbeat and the end of the lease are left for an election.
+    /// Returns the deadline for the leader's next renewal. At that deadline, three quarters of the
+    /// time between the next heartbeat and the end of the lease are left for an election.
     #[must_use]
     pub fn late_at(&self) -> Option<Duration> {
         let limit = self.timings.map_or(FIRST_LIMIT, |timings| {
@@ -89,7 +96,8 @@ impl Renewals {
         Some(self.owed_since? + limit * (1 << doublings))
     }
 
-    /// Complains for the length of a lease if the leader is late. Returns whether this is the first complaint of the term.
+    /// Complains for the length of a lease if the leader is late. Returns whether this is the first
+    /// complaint of the term.
     pub fn look(&mut self, now: Duration) -> bool {
         if self.late_at().is_none_or(|late| now < late) {
             return false;
@@ -109,7 +117,8 @@ impl Renewals {
         term == self.term && now < self.complains_until
     }
 
-    /// Records that this voter supports a candidate. The voter accepts no log entries during the election, because a log longer than the candidate's would forbid its vote.
+    /// Records that this voter supports a candidate. The voter accepts no log entries during the
+    /// election, because a log longer than the candidate's would forbid its vote.
     pub fn withdraw(&mut self, now: Duration) {
         self.withdrawn_until = now + LEADER_LEASE;
     }

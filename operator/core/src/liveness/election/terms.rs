@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-/// The maximum by which a message can raise the term without the signatures of a majority of the voters.
+/// The maximum by which a message can raise the term without the signatures of a majority of the
+/// voters.
 pub const MAX_TERM_STEP: u64 = 1_000;
 
-/// The interval at which requests can raise the term by [`MAX_TERM_STEP`]. Responses raise the term faster, so a voter that has fallen behind catches up.
+/// The interval at which requests can raise the term by [`MAX_TERM_STEP`]. Responses raise the term
+/// faster, so a voter that has fallen behind catches up.
 const STEP_EVERY: Duration = Duration::from_secs(10);
 
 /// The highest term that a voter accepts in a request.

@@ -4,7 +4,8 @@ use std::{collections::VecDeque, time::Duration};
 
 use crate::mutation::{Mutation, is_on};
 
-/// The maximum number of unacknowledged heartbeats that a member tracks. An older heartbeat can no longer extend the lease.
+/// The maximum number of unacknowledged heartbeats that a member tracks. An older heartbeat can no
+/// longer extend the lease.
 const MAX_UNACKNOWLEDGED: usize = 32;
 
 /// A member's own view of its lease.
@@ -15,7 +16,8 @@ pub struct OwnLease {
 }
 
 impl OwnLease {
-    /// Creates the lease of a process that has not sent a heartbeat yet. `left` is the remainder of the previous process's lease, counted from time zero.
+    /// Creates the lease of a process that has not sent a heartbeat yet. `left` is the remainder of
+    /// the previous process's lease, counted from time zero.
     #[must_use]
     pub fn of_earlier_process(left: Option<Duration>) -> Self {
         Self {
@@ -32,7 +34,9 @@ impl OwnLease {
         }
     }
 
-    /// Records that the leader acknowledged heartbeat `number` with a lease of length `lease`, which counts from the heartbeat's send time. Returns that send time, or `None` if the heartbeat is not awaiting an acknowledgement.
+    /// Records that the leader acknowledged heartbeat `number` with a lease of length `lease`,
+    /// which counts from the heartbeat's send time. Returns that send time, or `None` if the
+    /// heartbeat is not awaiting an acknowledgement.
     pub fn acknowledged(&mut self, number: u64, lease: Duration) -> Option<Duration> {
         while let Some((sent, at)) = self.unacknowledged.front().copied() {
             if sent > number {
@@ -40,7 +44,8 @@ impl OwnLease {
             }
             self.unacknowledged.pop_front();
             if sent == number {
-                // The latest acknowledgement replaces the deadline. With the maximum of all deadlines, a relaying voter could prolong the lease.
+                // The latest acknowledgement replaces the deadline. With the maximum of all
+                // deadlines, a relaying voter could prolong the lease.
                 self.ends = Some(at + lease);
                 return Some(at);
             }

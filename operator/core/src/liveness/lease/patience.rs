@@ -1,4 +1,5 @@
-//! The leader's timers for lost hosts with a limited patience: the time for which a host keeps a `Single` running after its lease (`failover.after`).
+//! The leader's timers for lost hosts with a limited patience: the time for which a host keeps a
+//! `Single` running after its lease (`failover.after`).
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -22,7 +23,8 @@ pub(super) struct Wait {
     workloads: Vec<WorkloadKey>,
 }
 
-/// Returns the patience of `host` for the workload `key`, if it is limited, is not zero, and the ledger still waits for the host to stop.
+/// Returns the patience of `host` for the workload `key`, if it is limited, is not zero, and the
+/// ledger still waits for the host to stop.
 fn open_patience(state: &State, key: &WorkloadKey, host: &MemberName) -> Option<Duration> {
     let tenure = state
         .tenure(key)
@@ -69,7 +71,8 @@ impl Lessor {
         );
     }
 
-    /// Returns the lapses that are due and that the ledger has not recorded yet: a host's patience has ended, or the host has also had the time to stop.
+    /// Returns the lapses that are due and that the ledger has not recorded yet: a host's patience
+    /// has ended, or the host has also had the time to stop.
     pub fn lapses_due(
         &mut self,
         now: Duration,

@@ -168,7 +168,8 @@ fn a_leader_that_stood_still_blames_nobody() {
     // After a pause, the leader calls `is_due` before it declares any member lost.
     assert!(!lessor.is_due(seconds(126)));
     assert_eq!(lessor.due(seconds(126)), BTreeSet::new());
-    // If the leader is busy but its process is not paused, the lease of a silent member expires on time.
+    // If the leader is busy but its process is not paused, the lease of a silent member expires on
+    // time.
     let mut busy = leading(held(3));
     for at in 0..28 {
         busy.awake(seconds(100) + Timings::default().look_every() * at);
@@ -252,7 +253,9 @@ fn only_an_acknowledged_heartbeat_extends_the_own_lease_and_from_when_it_was_sen
 }
 
 proptest! {
-    /// Heartbeats and their acknowledgements may be delayed or lost, the lease length may change at any time, and the leader may check at any moment. Whenever the leader declares the lease expired, the member's own lease has already ended.
+    /// Heartbeats and their acknowledgements may be delayed or lost, the lease length may change at
+    /// any time, and the leader may check at any moment. Whenever the leader declares the lease
+    /// expired, the member's own lease has already ended.
     #[test]
     fn the_member_stops_before_the_leader_calls_it_lost(
         leases in prop::collection::vec(1_000_u64..9_000, 1..4),
@@ -300,12 +303,15 @@ proptest! {
     }
 }
 
-/// A scenario for a `Single` workload. The host's heartbeats and their acknowledgements may be late or lost, its operator restarts, and the clocks of the host and the leaders drift as much as tolerated. All times are in milliseconds of real time.
+/// A scenario for a `Single` workload. The host's heartbeats and their acknowledgements may be late
+/// or lost, its operator restarts, and the clocks of the host and the leaders drift as much as
+/// tolerated. All times are in milliseconds of real time.
 #[derive(Debug, Clone)]
 struct Story {
     /// The rate of the host's clock, in parts per thousand.
     host_rate: u64,
-    /// For each heartbeat: the delay before it is sent, its latency, and the latency of its acknowledgement.
+    /// For each heartbeat: the delay before it is sent, its latency, and the latency of its
+    /// acknowledgement.
     beats: Vec<(u64, Option<u64>, Option<u64>)>,
     /// When the operator is restarted.
     restarts: BTreeSet<u64>,
@@ -375,7 +381,8 @@ impl Host {
         self.started = clock;
     }
 
-    /// Returns the latest time at which the host's pods have terminated, in milliseconds of real time.
+    /// Returns the latest time at which the host's pods have terminated, in milliseconds of real
+    /// time.
     fn stopped_at(&self, grace_seconds: Option<u32>) -> f64 {
         let stopping =
             grace_seconds.map_or(FIRST_ANSWER_WITHIN, |it| STOP_CALLS + seconds(it.into()));
@@ -474,7 +481,8 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
     state.placements.insert(key, name(), placement.into());
 }
 
-/// Runs the scenario. Returns when a second copy may start and until when the first copy may run, in milliseconds of real time.
+/// Runs the scenario. Returns when a second copy may start and until when the first copy may run,
+/// in milliseconds of real time.
 fn play(story: &Story) -> (u64, f64) {
     let mut state = state(held(1));
     place_single(&mut state, story.grace_seconds);
@@ -533,7 +541,8 @@ fn play(story: &Story) -> (u64, f64) {
 }
 
 proptest! {
-    /// The guarantee holds under any network delays, operator restarts, leader changes and tolerated clock drift.
+    /// The guarantee holds under any network delays, operator restarts, leader changes and
+    /// tolerated clock drift.
     #[test]
     fn a_single_has_stopped_before_a_second_copy_may_start(story in stories()) {
         let (second_starts, first_ends) = play(&story);

@@ -1,4 +1,5 @@
-//! The file of an attestation: a DSSE 1.0 envelope around an in-toto Statement v1, signed with Ed25519.
+//! The file of an attestation: a DSSE 1.0 envelope around an in-toto Statement v1, signed with
+//! Ed25519.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,8 @@ const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 const STATEMENT_TYPE: &str = "https://in-toto.io/Statement/v1";
 const PREDICATE_TYPE: &str = "https://hanse.dev/attestation/v1";
 
-/// The claims of one issuer about one member. A newer attestation without a claim revokes that claim.
+/// The claims of one issuer about one member. A newer attestation without a claim revokes that
+/// claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

@@ -4,20 +4,22 @@ use std::{collections::VecDeque, time::Duration};
 
 use crate::id::Epoch;
 
-/// How long after a host has applied a placement its pods are taken to be there: the cluster's controllers create them. Pods
-/// that take longer are missing in the measure until then.
+/// How long after a host has applied a placement its pods are taken to be there: the cluster's
+/// controllers create them. Pods that take longer are missing in the measure until then.
 const PODS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Tracks one member's placements, and which of them it has applied.
 #[derive(Debug, Default)]
 pub struct Covered {
-    /// Heights up to which everything is applied, and since when, oldest first. As many as changes within [`PODS_WITHIN`].
+    /// Heights up to which everything is applied, and since when, oldest first. As many as changes
+    /// within [`PODS_WITHIN`].
     applied: VecDeque<(Duration, u64)>,
     covers: u64,
 }
 
 impl Covered {
-    /// Records the epoch of each placement with its applied epoch, at the time `now` of a monotonic clock.
+    /// Records the epoch of each placement with its applied epoch, at the time `now` of a monotonic
+    /// clock.
     pub fn observe(&mut self, now: Duration, rows: impl Iterator<Item = (Epoch, Option<Epoch>)>) {
         let (mut newest, mut waits) = (0, u64::MAX);
         for (placed, applied) in rows {
@@ -34,7 +36,8 @@ impl Covered {
         }
     }
 
-    /// The height at the time `now`, and when it becomes another if nothing happens. It never goes down.
+    /// The height at the time `now`, and when it becomes another if nothing happens. It never goes
+    /// down.
     pub fn covers(&mut self, now: Duration) -> (u64, Option<Duration>) {
         while let Some((since, height)) = self.applied.front().copied() {
             let due = since + PODS_WITHIN;

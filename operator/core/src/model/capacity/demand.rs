@@ -24,14 +24,15 @@ pub struct PodDemand {
 }
 
 impl PodDemand {
-    /// The requests of a pod with this `spec`, as Kubernetes' scheduler counts them: the sum of its containers, or more if an init
-    /// container needs more, plus the runtime's overhead.
+    /// The requests of a pod with this `spec`, as Kubernetes' scheduler counts them: the sum of its
+    /// containers, or more if an init container needs more, plus the runtime's overhead.
     #[must_use]
     pub fn of(spec: &Value) -> Self {
         let items = |field: &str| spec[field].as_array().into_iter().flatten();
         let containers = items("containers").map(requests);
         let mut running = containers.fold(Resources::default(), |sum, it| sum.plus(&it));
-        // A container that is started first either ends before the others start, or runs beside all that come after it.
+        // A container that is started first either ends before the others start, or runs beside all
+        // that come after it.
         let (mut most, mut beside) = (Resources::default(), Resources::default());
         for container in items("initContainers") {
             let requests = requests(container);
@@ -59,8 +60,9 @@ impl PodDemand {
         }
     }
 
-    /// The resources that it is priced by. A missing `cpu` or `memory` request counts with the scheduler's defaults for scoring
-    /// (`DefaultMilliCPURequest` and `DefaultMemoryRequest` in `pkg/scheduler/util`).
+    /// The resources that it is priced by. A missing `cpu` or `memory` request counts with the
+    /// scheduler's defaults for scoring (`DefaultMilliCPURequest` and `DefaultMemoryRequest` in
+    /// `pkg/scheduler/util`).
     #[must_use]
     pub fn priced(&self) -> Resources {
         let usual = json!({"cpu": "100m", "memory": "200Mi"});
@@ -69,8 +71,9 @@ impl PodDemand {
     }
 }
 
-/// The tolerations that the admission plugin `ExtendedResourceToleration` gives a pod with these requests. Managed clusters run that
-/// plugin, and taint their GPU nodes with the name of the resource.
+/// The tolerations that the admission plugin `ExtendedResourceToleration` gives a pod with these
+/// requests. Managed clusters run that plugin, and taint their GPU nodes with the name of the
+/// resource.
 pub(crate) fn device_tolerations(requests: &Resources) -> Vec<Value> {
     let devices = requests.devices();
     devices

@@ -7,10 +7,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::MAX_IMAGES;
 
-/// An image, as a number made of its name: names are long, and a member has many. Two with the same number only mislead a preference.
+/// An image, as a number made of its name: names are long, and a member has many. Two with the same
+/// number only mislead a preference.
 pub type ImageNumber = u32;
 
-/// The number of the image with this name. The registry does not count: a mirror serves the same image.
+/// The number of the image with this name. The registry does not count: a mirror serves the same
+/// image.
 #[must_use]
 pub fn image_number(name: &str) -> ImageNumber {
     let digest: [u8; 32] = Sha256::digest(normal(name)).into();
@@ -37,7 +39,8 @@ pub(crate) fn is_host(part: &str) -> bool {
     part.contains(['.', ':']) || part == "localhost"
 }
 
-/// The images that a Kubernetes `Node` has. It says so of at most 50, the largest first (`nodeStatusMaxImages` of the kubelet).
+/// The images that a Kubernetes `Node` has. It says so of at most 50, the largest first
+/// (`nodeStatusMaxImages` of the kubelet).
 pub(super) fn of_node(node: &Value) -> BTreeSet<ImageNumber> {
     let images = node["status"]["images"].as_array().into_iter().flatten();
     let names = images.filter_map(|image| image["names"].as_array());

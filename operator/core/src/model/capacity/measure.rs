@@ -10,11 +10,13 @@ use super::{
 };
 use crate::selector::{Effect, Taint};
 
-/// Into how many parts a node is divided to say how much of it is free. Nodes with as many free parts are one shape, so
-/// at most a part of a node is not counted, and a pod that comes or goes seldom changes a report.
+/// Into how many parts a node is divided to say how much of it is free. Nodes with as many free
+/// parts are one shape, so at most a part of a node is not counted, and a pod that comes or goes
+/// seldom changes a report.
 const PARTS: u64 = 16;
 
-/// The fewest of them, however many kinds of nodes there are: with fewer, a node that runs anything would have no room.
+/// The fewest of them, however many kinds of nodes there are: with fewer, a node that runs anything
+/// would have no room.
 const FEWEST_PARTS: u64 = 2;
 
 /// A node as pods see it.
@@ -61,7 +63,8 @@ fn taint(taint: &Value) -> Option<Taint> {
     })
 }
 
-/// The nodes, pods and quotas of a cluster. An update costs only its change; a report is linear in the number of nodes.
+/// The nodes, pods and quotas of a cluster. An update costs only its change; a report is linear in
+/// the number of nodes.
 #[derive(Debug, Default)]
 pub struct Measure {
     nodes: BTreeMap<String, Node>,
@@ -154,7 +157,8 @@ impl Measure {
         }
     }
 
-    /// The shapes of the schedulable nodes, at most [`MAX_SHAPES`]. `None` for a cluster without nodes, whose capacity is unknown.
+    /// The shapes of the schedulable nodes, at most [`MAX_SHAPES`]. `None` for a cluster without
+    /// nodes, whose capacity is unknown.
     #[must_use]
     pub fn shapes(&self) -> Option<Vec<Shape>> {
         if self.nodes.is_empty() {
@@ -204,7 +208,8 @@ impl Measure {
         shapes.map(shape).collect()
     }
 
-    /// The pending pods, by their requests. At most half of [`MAX_WAITING`] kinds: the other half is for pods that could not be created.
+    /// The pending pods, by their requests. At most half of [`MAX_WAITING`] kinds: the other half
+    /// is for pods that could not be created.
     #[must_use]
     pub fn waiting(&self) -> Vec<(PodDemand, u32)> {
         let waiting = self.waiting.iter().take(MAX_WAITING / 2);
@@ -212,8 +217,8 @@ impl Measure {
     }
 }
 
-/// The next smaller eighth of a unit that is doubled some times; amounts are in thousandths. Nodes of one type differ a little, and have the same
-/// parts like this.
+/// The next smaller eighth of a unit that is doubled some times; amounts are in thousandths. Nodes
+/// of one type differ a little, and have the same parts like this.
 fn even(part: u64) -> u64 {
     const EIGHTH: u64 = 125;
     match (part / EIGHTH).checked_ilog2() {

@@ -28,8 +28,8 @@ impl Quotas {
         }
     }
 
-    /// The rest in each namespace with a quota, for at most [`MAX_QUOTAS`] namespaces. Further namespaces count as unlimited, and their API
-    /// server refuses the excess.
+    /// The rest in each namespace with a quota, for at most [`MAX_QUOTAS`] namespaces. Further
+    /// namespaces count as unlimited, and their API server refuses the excess.
     pub(super) fn left(&self) -> BTreeMap<String, Resources> {
         let namespaces = self.0.iter().take(MAX_QUOTAS);
         let left = namespaces.map(|(namespace, quotas)| {
@@ -41,7 +41,8 @@ impl Quotas {
     }
 }
 
-/// The rest of a quota for pods. `None` if it has scopes, limits no pod resource, or has no usage yet.
+/// The rest of a quota for pods. `None` if it has scopes, limits no pod resource, or has no usage
+/// yet.
 ///
 /// Its status is exact: an API server counts a pod there before it accepts it.
 fn left(quota: &Value) -> Option<Resources> {

@@ -10,14 +10,15 @@ use super::MAX_RESOURCES;
 /// Kubernetes' name for the number of pods.
 const PODS: &str = "pods";
 
-/// Amounts by resource name, in thousandths of the unit (cores, bytes, pieces). An unlisted resource is zero.
+/// Amounts by resource name, in thousandths of the unit (cores, bytes, pieces). An unlisted
+/// resource is zero.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Resources(BTreeMap<String, u64>);
 
 impl Resources {
-    /// Reads a resource list such as `requests` or `allocatable`. An invalid or negative quantity counts as zero: the API server refuses
-    /// it.
+    /// Reads a resource list such as `requests` or `allocatable`. An invalid or negative quantity
+    /// counts as zero: the API server refuses it.
     #[must_use]
     pub fn of(list: &Value) -> Self {
         let quantities = list.as_object().into_iter().flatten();
@@ -37,7 +38,8 @@ impl Resources {
         Self(BTreeMap::from([(PODS.to_owned(), 1_000)]))
     }
 
-    /// The first [`MAX_RESOURCES`] by name, the number of pods among them: without that, nothing fits.
+    /// The first [`MAX_RESOURCES`] by name, the number of pods among them: without that, nothing
+    /// fits.
     pub(super) fn bounded(self) -> Self {
         let (pods, others): (BTreeMap<_, _>, _) =
             self.0.into_iter().partition(|(name, _)| name == PODS);
@@ -160,8 +162,8 @@ impl Resources {
 
 /// Parses a Kubernetes quantity into thousandths, rounded up. `None` if it is invalid or negative.
 ///
-/// The grammar is that of `k8s.io/apimachinery/pkg/api/resource`. Read here because a crate that reads it needs the types of one
-/// version of Kubernetes, and answers in floats.
+/// The grammar is that of `k8s.io/apimachinery/pkg/api/resource`. Read here because a crate that
+/// reads it needs the types of one version of Kubernetes, and answers in floats.
 #[must_use]
 pub fn thousandths(text: &str) -> Option<u64> {
     let end = text.find(|it: char| !(it.is_ascii_digit() || it == '.'));

@@ -9,8 +9,9 @@ use super::{Capacity, PodDemand, Resources, Shape, resources::amount};
 
 /// A member's reported capacity, less the placements since that report.
 ///
-/// Pods fill one node after another, and nodes with special resources last. The cluster's scheduler may spread them instead. Then pods of
-/// another size may have less room than this says, until the next report.
+/// Pods fill one node after another, and nodes with special resources last. The cluster's scheduler
+/// may spread them instead. Then pods of another size may have less room than this says, until the
+/// next report.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Room {
     shapes: Vec<Shape>,
@@ -27,7 +28,8 @@ pub struct Room {
 pub struct HostNamespace {
     /// Its name.
     pub name: String,
-    /// The quota with which it is made, where the member reports none for it yet; nothing if there is to be none.
+    /// The quota with which it is made, where the member reports none for it yet; nothing if there
+    /// is to be none.
     pub quota: Resources,
 }
 
@@ -99,7 +101,8 @@ impl Room {
         devices.find(|device| !self.shapes.iter().any(|shape| shape.free.has(device)))
     }
 
-    /// The room once other pods have ended; `None` if no node has the kinds of resources that one of `pods` asks for.
+    /// The room once other pods have ended; `None` if no node has the kinds of resources that one
+    /// of `pods` asks for.
     pub(crate) fn after_waiting<'a>(
         &self,
         mut pods: impl Iterator<Item = &'a PodDemand>,
@@ -159,7 +162,8 @@ impl Room {
         }
     }
 
-    /// Why its quota allows no such pod, as a phrase after "it has no room:"; `None` if it allows a pod.
+    /// Why its quota allows no such pod, as a phrase after "it has no room:"; `None` if it allows a
+    /// pod.
     #[must_use]
     pub fn quota_objection(&self, pod: &PodDemand) -> Option<String> {
         let (namespace, left) = self.quota()?;
@@ -234,7 +238,8 @@ impl Shape {
         }
     }
 
-    /// Adds it to `shapes`; to the last one if that is equal, so that nodes that fill up one by one stay one shape.
+    /// Adds it to `shapes`; to the last one if that is equal, so that nodes that fill up one by one
+    /// stay one shape.
     fn join(self, shapes: &mut Vec<Self>) {
         match shapes.last_mut() {
             _ if self.nodes == 0 => {}
@@ -415,7 +420,8 @@ mod tests {
     }
 
     proptest! {
-        /// As many are placed as were said to fit, whatever was placed before, and never more than there are nodes for.
+        /// As many are placed as were said to fit, whatever was placed before, and never more than
+        /// there are nodes for.
         #[test]
         fn what_fits_can_be_placed_and_no_more(
             nodes in prop::collection::vec((1_u32..5, 0_u32..8_000, 0_u32..12), 1..5),

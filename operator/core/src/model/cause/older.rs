@@ -1,7 +1,8 @@
 //! The only module that finds causes in Hanse's own messages.
 //!
-//! Members below level 5 send no [`Cause`], and search the messages of newer members for the same phrases. So a message keeps its phrase
-//! for as long as such members can be upgraded. The two phrases that the ledger stores are part of its format.
+//! Members below level 5 send no [`Cause`], and search the messages of newer members for the same
+//! phrases. So a message keeps its phrase for as long as such members can be upgraded. The two
+//! phrases that the ledger stores are part of its format.
 
 use super::Cause;
 
@@ -28,7 +29,8 @@ pub(crate) fn report_names(message: &str, cause: Cause) -> bool {
         .any(|(known, phrase)| *known == cause && message.contains(phrase))
 }
 
-/// The cause in a leader's message about a workload that is not placed, or in the reason of a rejection.
+/// The cause in a leader's message about a workload that is not placed, or in the reason of a
+/// rejection.
 #[must_use]
 pub fn cause_in(message: &str) -> Cause {
     if message.contains("kubectl hanse accept-loss") {

@@ -1,7 +1,7 @@
 //! Hanse's containers in a cluster whose admission gives each pod a user, as `OpenShift` does.
 //!
-//! Elsewhere a fence or a mover runs as root if the application names no user. Such a cluster refuses root, and gives the same user to all
-//! containers of a namespace that name no user.
+//! Elsewhere a fence or a mover runs as root if the application names no user. Such a cluster
+//! refuses root, and gives the same user to all containers of a namespace that name no user.
 
 use serde_json::{Value, json};
 
@@ -11,17 +11,20 @@ use crate::{
     workload::{Versions, is_fence, pod_pointers},
 };
 
-/// The variable of a fence that names no user. The fence does not start if the cluster has assigned no user either.
+/// The variable of a fence that names no user. The fence does not start if the cluster has assigned
+/// no user either.
 pub const ASSIGNED_USER_VARIABLE: &str = "HANSE_FENCE_ASSIGNED_USER";
 
 const LISTS: [&str; 2] = ["initContainers", "containers"];
 
-/// Whether a cluster that serves these API versions assigns users. The chart tests for the same API version.
+/// Whether a cluster that serves these API versions assigns users. The chart tests for the same API
+/// version.
 pub(crate) fn assigns_users(served: &Versions) -> bool {
     served.contains_key("security.openshift.io/v1")
 }
 
-/// Takes the user off each container of `image`, the operator's image, that has a user only because the application names no user.
+/// Takes the user off each container of `image`, the operator's image, that has a user only because
+/// the application names no user.
 pub fn leave_users_to_cluster(object: &mut Value, image: &str) {
     for pointer in pod_pointers(object) {
         if let Some(pod) = object.pointer_mut(&pointer) {
@@ -43,7 +46,8 @@ pub fn leave_users_to_cluster(object: &mut Value, image: &str) {
     }
 }
 
-/// The same for the specification of a pod. If the admission has given the application its user already, Hanse's containers get that user.
+/// The same for the specification of a pod. If the admission has given the application its user
+/// already, Hanse's containers get that user.
 pub(crate) fn leave_users_in_pod(pod: &mut Value, image: &str) {
     if pod["containers"][0]["args"][0] == "save-database"
         && let Some(context) = pod["securityContext"].as_object_mut()

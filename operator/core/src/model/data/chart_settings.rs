@@ -1,4 +1,5 @@
-//! The chart's values for the containers that Hanse adds to workloads. The chart writes them into a `ConfigMap`, which the plugin also reads.
+//! The chart's values for the containers that Hanse adds to workloads. The chart writes them into a
+//! `ConfigMap`, which the plugin also reads.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,8 @@ use std::collections::BTreeMap;
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChartSettings {
-    /// Whether a mover and its pods get one `SELinux` level, whichever operating system the nodes have.
+    /// Whether a mover and its pods get one `SELinux` level, whichever operating system the nodes
+    /// have.
     pub shares_selinux_level: bool,
     /// The names of the Secrets with which the operator's pods pull their image.
     pub pull_secrets: Vec<String>,

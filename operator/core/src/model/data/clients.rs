@@ -1,4 +1,5 @@
-//! The names of objects that `CloudNativePG` creates in each cluster for that cluster alone. A client that uses such a name fails outside the primary's member.
+//! The names of objects that `CloudNativePG` creates in each cluster for that cluster alone. A
+//! client that uses such a name fails outside the primary's member.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ pub enum LocalName {
 }
 
 impl WorkloadSpec {
-    /// The names in its manifests that have the form of a database's local names. The values of Secrets are sealed, and not searched.
+    /// The names in its manifests that have the form of a database's local names. The values of
+    /// Secrets are sealed, and not searched.
     #[must_use]
     pub fn local_names(&self) -> BTreeSet<LocalName> {
         let mut names = BTreeSet::new();
@@ -41,7 +43,8 @@ impl WorkloadSpec {
         names
     }
 
-    /// The problem and its remedy, if `name` belongs to the `database` with `key`, and this workload may run without that database's primary.
+    /// The problem and its remedy, if `name` belongs to the `database` with `key`, and this
+    /// workload may run without that database's primary.
     #[must_use]
     pub fn misuse_of(
         &self,

@@ -1,4 +1,5 @@
-//! The driver `CloudNativePG`: the workload's `Cluster` is a replica cluster in each follower, and streams the log from the source.
+//! The driver `CloudNativePG`: the workload's `Cluster` is a replica cluster in each follower, and
+//! streams the log from the source.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -61,14 +62,17 @@ pub(super) const SOURCE: &str = "hanse-source";
 /// The same server for the first copy, whose client cannot check `target_session_attrs`.
 pub(super) const FIRST_COPY: &str = "hanse-first-copy";
 
-/// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a loss. The two times of the last message are
-/// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
-/// of the last message, and up to the last write to the local log. The messages of another instance of the same `Cluster` prove nothing.
-/// A follower has a received position only once it has replayed its own log, so `sealed` never names too low a position.
+/// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a
+/// loss. The two times of the last message are equal in a new connection that has had no message
+/// yet. The time of a commit is by the primary's clock, so it counts only up to the receipt of the
+/// last message, and up to the last write to the local log. The messages of another instance of the
+/// same `Cluster` prove nothing. A follower has a received position only once it has replayed its
+/// own log, so `sealed` never names too low a position.
 ///
-/// The source is the only sender whose name ends as [`primary_service`] does: the instances of one `Cluster` dial `NAME-rw`. The column
-/// `conninfo` is no evidence, because its quoting changes with a switch of the timeline. No column has the epoch of a set or of a seal, so
-/// each epoch is a word of Hanse's own in the setting that it proves, and no quoting changes that word.
+/// The source is the only sender whose name ends as [`primary_service`] does: the instances of one
+/// `Cluster` dial `NAME-rw`. The column `conninfo` is no evidence, because its quoting changes with
+/// a switch of the timeline. No column has the epoch of a set or of a seal, so each epoch is a word
+/// of Hanse's own in the setting that it proves, and no quoting changes that word.
 const QUERIES: &str = "hanse:
   query: |
     WITH receiver AS (SELECT * FROM pg_stat_wal_receiver WHERE status = 'streaming' AND right(sender_host, 8) = '-primary')
@@ -240,7 +244,8 @@ pub(super) fn set_up(cluster: &mut Value, setup: &Setup) {
     if matches!(setup.role, Role::Follower { .. }) {
         spec["bootstrap"] = first_copy(&spec["bootstrap"]);
     } else if spec["bootstrap"].is_null() {
-        // The webhook's default would belong to no field manager, and stay beside a follower's method.
+        // The webhook's default would belong to no field manager, and stay beside a follower's
+        // method.
         spec["bootstrap"] = json!({"initdb": {}});
     }
     if setup.role == Role::Source {
@@ -251,7 +256,8 @@ pub(super) fn set_up(cluster: &mut Value, setup: &Setup) {
     allow_eviction(cluster);
 }
 
-/// The `PodDisruptionBudget` of a single instance allows no eviction, and would block each node upgrade in each member with a copy.
+/// The `PodDisruptionBudget` of a single instance allows no eviction, and would block each node
+/// upgrade in each member with a copy.
 fn allow_eviction(cluster: &mut Value) {
     if cluster["spec"]["instances"].as_u64() <= Some(1) && cluster["spec"]["enablePDB"] != false {
         cluster["spec"]["enablePDB"] = json!(false);
@@ -259,7 +265,8 @@ fn allow_eviction(cluster: &mut Value) {
     }
 }
 
-/// Adds the name of the Service that leads to the primary to the server's certificate, unless the author brings that certificate.
+/// Adds the name of the Service that leads to the primary to the server's certificate, unless the
+/// author brings that certificate.
 fn certify_endpoint(spec: &mut Value, name: &str) {
     let certificates = object_at(spec, &["certificates"]);
     let mut written = certificates["serverAltDNSNames"]
@@ -271,7 +278,8 @@ fn certify_endpoint(spec: &mut Value, name: &str) {
     }
 }
 
-/// A primary that has had data can only be cloned, so a `Cluster` that is made again never starts empty.
+/// A primary that has had data can only be cloned, so a `Cluster` that is made again never starts
+/// empty.
 pub(super) fn obey(object: &mut Value, orders: &Orders) {
     if object["spec"]["replica"]["source"] != SOURCE {
         return;
@@ -284,8 +292,9 @@ pub(super) fn obey(object: &mut Value, orders: &Orders) {
     }
 }
 
-/// Each role gets the synchronous set, so that a promoted follower acknowledges no commit alone. No connection has the first name: it tells
-/// which set the server uses, and lets commits wait while the set is empty. A sealed follower dials a socket that does not exist.
+/// Each role gets the synchronous set, so that a promoted follower acknowledges no commit alone. No
+/// connection has the first name: it tells which set the server uses, and lets commits wait while
+/// the set is empty. A sealed follower dials a socket that does not exist.
 fn obey_quorum(spec: &mut Value, quorum: &QuorumOrders) {
     let mut names = vec![format!("hanse_set_{}", quorum.epoch.0)];
     names.extend(quorum.names.iter().cloned());
@@ -301,7 +310,8 @@ fn obey_quorum(spec: &mut Value, quorum: &QuorumOrders) {
     }
 }
 
-/// Only a handover streams from a replica. Otherwise a former primary could reach itself through the Service, and seem current for ever.
+/// Only a handover streams from a replica. Otherwise a former primary could reach itself through
+/// the Service, and seem current for ever.
 fn source(host: &str, setup: &Setup) -> Value {
     let mut source = external_cluster(SOURCE, host, &setup.workload);
     source["connectionParameters"]["target_session_attrs"] = match setup.role {
@@ -330,7 +340,8 @@ pub(super) fn first_copy(written: &Value) -> Value {
     json!({"pg_basebackup": copy})
 }
 
-/// Replaces the defaults that would delay a promotion: the wait for open sessions alone is three minutes.
+/// Replaces the defaults that would delay a promotion: the wait for open sessions alone is three
+/// minutes.
 fn shorten_waits(spec: &mut Value) {
     let defaults: [(&[&str], _, _); 4] = [
         (&[], "smartShutdownTimeout", json!(0)),

@@ -10,7 +10,8 @@ use crate::{
     tenure::TenureOrders,
 };
 
-/// A decision, bound to the state that its user saw. Its JSON is the value of the annotation `hanse.dev/data-request`.
+/// A decision, bound to the state that its user saw. Its JSON is the value of the annotation
+/// `hanse.dev/data-request`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[non_exhaustive]
@@ -29,7 +30,8 @@ pub enum DataDecision {
         /// `None` leaves the choice to the planner, if no member has a copy.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         member: Option<MemberName>,
-        /// The user gives up the writes after this time, in milliseconds since 1970. `None` gives up all writes.
+        /// The user gives up the writes after this time, in milliseconds since 1970. `None` gives
+        /// up all writes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after_ms: Option<u64>,
     },
@@ -42,8 +44,9 @@ pub enum DataDecision {
         /// The time of that copy, in seconds since 1970.
         as_of: u64,
     },
-    /// A resync for `data.rejoin`, in which a mover first saves its files. A database without a quorum takes two of these decisions: the
-    /// first has it saved, and the second has it cloned anew.
+    /// A resync for `data.rejoin`, in which a mover first saves its files. A database without a
+    /// quorum takes two of these decisions: the first has it saved, and the second has it cloned
+    /// anew.
     Rejoin {
         /// The `epoch` of that copy in `status.data.copies`.
         epoch: Epoch,
@@ -64,13 +67,15 @@ pub enum DataDecision {
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct Consents {
-    /// The entry that let the source start with any volumes, empty volumes too. A new follower or a resync ends that consent.
+    /// The entry that let the source start with any volumes, empty volumes too. A new follower or a
+    /// resync ends that consent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) adopt: Option<Epoch>,
     /// The followers whose files the next copy may replace, each with the entry that allowed it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) discard: BTreeMap<MemberName, Epoch>,
-    /// The followers in `discard` that first save their files as an older copy, and the diverged databases that are being saved.
+    /// The followers in `discard` that first save their files as an older copy, and the diverged
+    /// databases that are being saved.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) save: BTreeSet<MemberName>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,7 +102,8 @@ pub struct Rewind {
 pub(crate) struct Choice {
     /// The choice ends when the source loses or regains its lease.
     pub(crate) epoch: Epoch,
-    /// A choice that has not stopped a running primary by this time never does, in milliseconds since 1970.
+    /// A choice that has not stopped a running primary by this time never does, in milliseconds
+    /// since 1970.
     pub(crate) until_ms: u64,
     pub(crate) member: Option<MemberName>,
     pub(crate) accepts_loss: bool,
@@ -121,7 +127,8 @@ pub struct Orders {
     /// The entry that lets the next copy replace the files of this follower, once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discard: Option<Epoch>,
-    /// Whether the follower first saves these files as an older copy, or the host saves its diverged database.
+    /// Whether the follower first saves these files as an older copy, or the host saves its
+    /// diverged database.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub saves: bool,
     /// The older copy that this primary starts with.
@@ -130,7 +137,8 @@ pub struct Orders {
     /// The synchronous set of `data.commit: Quorum`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Box<QuorumOrders>>,
-    /// When a successor replaced this member, in milliseconds since 1970. Files that were written later wait for a person.
+    /// When a successor replaced this member, in milliseconds since 1970. Files that were written
+    /// later wait for a person.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced_ms: Option<u64>,
     /// The tenure of a `Single`, with or without data.

@@ -1,5 +1,5 @@
-//! The end of a primary's log, from the token that `CloudNativePG` writes once it has shut that primary down. SQL would name the same position
-//! only after the database's restart.
+//! The end of a primary's log, from the token that `CloudNativePG` writes once it has shut that
+//! primary down. SQL would name the same position only after the database's restart.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde_json::Value;
@@ -7,7 +7,8 @@ use serde_json::Value;
 use super::Sample;
 
 impl Sample {
-    /// The sample of a `Cluster` that has ended its writes. The token of an earlier demotion has a lower timeline than the primary had last.
+    /// The sample of a `Cluster` that has ended its writes. The token of an earlier demotion has a
+    /// lower timeline than the primary had last.
     #[must_use]
     pub fn of_demoted(cluster: &Value, last_timeline: u64) -> Option<Self> {
         let token = cluster["status"]["demotionToken"]

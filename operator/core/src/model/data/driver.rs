@@ -14,7 +14,8 @@ use crate::{
 /// The label of a workload's mover pod, with the workload's id.
 pub const DATA_LABEL: &str = "hanse.dev/data";
 
-/// No pod has this label. Kubernetes would keep the old endpoints of a Service that loses its selector.
+/// No pod has this label. Kubernetes would keep the old endpoints of a Service that loses its
+/// selector.
 pub(super) const ELSEWHERE_LABEL: &str = "hanse.dev/primary-is-elsewhere";
 
 pub(super) const CLAIM: &str = "PersistentVolumeClaim";
@@ -28,7 +29,8 @@ pub struct Driver {
     pub added_kinds: &'static [(&'static str, &'static str)],
     /// Checks the manifests. An error is a phrase after "`data` ".
     pub check: fn(&WorkloadSpec) -> Result<(), String>,
-    /// The name of the Service that leads to the source, and the labels of the pod that serves or follows in each member.
+    /// The name of the Service that leads to the source, and the labels of the pod that serves or
+    /// follows in each member.
     pub endpoint: fn(&WorkloadSpec, &WorkloadKey) -> (String, Value),
     /// The port of that Service.
     pub port: u16,
@@ -64,7 +66,8 @@ pub struct Probe {
     pub port: u16,
     /// The age of the copy in seconds; absent or negative if it is not known.
     pub age: &'static str,
-    /// Whether the pod knows that age also without a source and after a restart, so that a missing age means a missing copy.
+    /// Whether the pod knows that age also without a source and after a restart, so that a missing
+    /// age means a missing copy.
     pub always_knows_age: bool,
     /// The position in the primary's log.
     pub position: Option<&'static str>,
@@ -74,7 +77,8 @@ pub struct Probe {
     pub problem: Option<&'static str>,
     /// The path to which a POST starts a copy at once.
     pub copy_now: Option<&'static str>,
-    /// The epoch of the handover whose last copy is complete. A POST with `?handover=EPOCH` asks for that copy.
+    /// The epoch of the handover whose last copy is complete. A POST with `?handover=EPOCH` asks
+    /// for that copy.
     pub handover: Option<&'static str>,
     /// The timeline of the position.
     pub timeline: Option<&'static str>,
@@ -105,7 +109,8 @@ pub struct Site<'a> {
 }
 
 impl DataDriver {
-    /// Marks the objects of its custom kind as unscaled: each member runs all their instances, in its role.
+    /// Marks the objects of its custom kind as unscaled: each member runs all their instances, in
+    /// its role.
     pub fn exempt_from_scaling(self, manifests: &mut [Value]) {
         let Some(custom) = self.declaration().custom_kind else {
             return;
@@ -157,7 +162,8 @@ impl WorkloadSpec {
         self.data.iter().flat_map(|rules| rules.drivers())
     }
 
-    /// The name of each Service that leads to the source of a driver's data, and the labels of the pod behind that Service.
+    /// The name of each Service that leads to the source of a driver's data, and the labels of the
+    /// pod behind that Service.
     #[must_use]
     pub fn data_endpoints(&self, driver: DataDriver, key: &WorkloadKey) -> Vec<(String, Value)> {
         if driver == DataDriver::Volumes && self.is_whole() {
@@ -256,7 +262,8 @@ impl Site<'_> {
     }
 }
 
-/// The object at `path` below `value`. Parts of another type are replaced, so that a malformed manifest cannot cause a panic.
+/// The object at `path` below `value`. Parts of another type are replaced, so that a malformed
+/// manifest cannot cause a panic.
 pub(super) fn object_at<'a>(mut value: &'a mut Value, path: &[&str]) -> &'a mut Value {
     for field in path {
         if !value.is_object() {

@@ -1,5 +1,5 @@
-//! The additions to each pod that mounts a copied claim: an affinity for the node of the volumes, and an init container that waits
-//! until the mover has checked them.
+//! The additions to each pod that mounts a copied claim: an affinity for the node of the volumes,
+//! and an init container that waits until the mover has checked them.
 
 use std::collections::BTreeSet;
 
@@ -37,8 +37,8 @@ pub(crate) struct Guard {
     claims: BTreeSet<String>,
     /// The claim of the mover's store.
     pub(crate) store: String,
-    /// The labels of the mover that the pod should be beside. `None` for the only set of an earlier edition, whose pods must all be
-    /// beside one another.
+    /// The labels of the mover that the pod should be beside. `None` for the only set of an earlier
+    /// edition, whose pods must all be beside one another.
     mover: Option<Value>,
     pub(crate) pauses: bool,
 }
@@ -80,8 +80,8 @@ impl Guard {
         }
     }
 
-    /// Adds it to the pods of `object`, whose specification is at `pointer`. With `is_per_ordinal`, each pod of that `StatefulSet` gets
-    /// the store and the mover of its own ordinal.
+    /// Adds it to the pods of `object`, whose specification is at `pointer`. With `is_per_ordinal`,
+    /// each pod of that `StatefulSet` gets the store and the mover of its own ordinal.
     pub(super) fn add_to_template(
         mut self,
         object: &mut Value,
@@ -95,7 +95,8 @@ impl Guard {
         let mut store = GUARD.to_owned();
         if is_per_ordinal {
             store = object_name(&self.workload);
-            // The host makes each store before its pod. A template cannot change, so it does not follow the store's size.
+            // The host makes each store before its pod. A template cannot change, so it does not
+            // follow the store's size.
             let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
             prepend(
                 &mut object["spec"],
@@ -111,7 +112,8 @@ impl Guard {
         }
     }
 
-    /// `volumes` are the volumes from claim templates, and `store` is the name of the store's volume.
+    /// `volumes` are the volumes from claim templates, and `store` is the name of the store's
+    /// volume.
     fn add(&self, template: &mut Value, mut volumes: Vec<Value>, store: &str) {
         let id = self.workload.id();
         object_at(template, &["metadata", "labels"])[DATA_NODE_LABEL] = json!(id);
@@ -149,7 +151,8 @@ impl Guard {
         let Some(mover) = &self.mover else {
             return prepend(affinity, REQUIRED, beside(DATA_NODE_LABEL, &id));
         };
-        // Only a wish, so that no mover keeps the pod from a node. The mover follows a pod that has chosen another node.
+        // Only a wish, so that no mover keeps the pod from a node. The mover follows a pod that has
+        // chosen another node.
         let mut term = json!({"topologyKey": NODE, "labelSelector": {"matchLabels": mover}});
         if store != GUARD {
             term["matchLabelKeys"] = json!([INDEX_LABEL]);
@@ -162,7 +165,8 @@ impl Guard {
     }
 }
 
-/// Whether only one of two versions of a `StatefulSet` has the template for the stores of its ordinals. Templates cannot be edited.
+/// Whether only one of two versions of a `StatefulSet` has the template for the stores of its
+/// ordinals. Templates cannot be edited.
 #[must_use]
 pub fn has_other_store(wanted: &Value, live: &Value, workload: &WorkloadKey) -> bool {
     let has_store = |set: &Value| {
@@ -173,9 +177,11 @@ pub fn has_other_store(wanted: &Value, live: &Value, workload: &WorkloadKey) -> 
     has_store(wanted) != has_store(live)
 }
 
-/// `wanted` with the guard that the ready pods of `live` have, which may be none; `None` if nothing is to be kept.
+/// `wanted` with the guard that the ready pods of `live` have, which may be none; `None` if nothing
+/// is to be kept.
 ///
-/// The guard names the operator's image, so without this every operator upgrade would restart the application.
+/// The guard names the operator's image, so without this every operator upgrade would restart the
+/// application.
 #[must_use]
 pub fn with_running_guard(wanted: &Value, live: &Value) -> Option<Value> {
     let pointer = GroupKind::of(wanted).pod_pointer()?;
@@ -184,7 +190,8 @@ pub fn with_running_guard(wanted: &Value, live: &Value) -> Option<Value> {
     if !has_pods_to_spare(live) || running.is_some_and(|old| old["image"] == current["image"]) {
         return None;
     }
-    // Only the pods of an earlier edition can have started without a guard, and they require the mover's node.
+    // Only the pods of an earlier edition can have started without a guard, and they require the
+    // mover's node.
     let terms = items(
         wanted.pointer(pointer)?,
         "/affinity/podAffinity/requiredDuringSchedulingIgnoredDuringExecution",
@@ -224,7 +231,8 @@ fn guard_of(pod: &Value) -> Option<&Value> {
     containers.find(|container| container["name"] == GUARD)
 }
 
-/// Whether only the mover ties the application to a node that cannot take it. `pods` have the workload's [`DATA_NODE_LABEL`].
+/// Whether only the mover ties the application to a node that cannot take it. `pods` have the
+/// workload's [`DATA_NODE_LABEL`].
 #[must_use]
 pub fn waits_for_a_node(pods: &[Value]) -> bool {
     let is_application = |pod: &&Value| {

@@ -1,7 +1,7 @@
 //! The Jobs with which a follower pulls the application's images before a failover needs them.
 //!
-//! An image may have no program that ends at once. So each container names a missing command: the kubelet pulls the image, the start
-//! fails, and the Job deletes itself.
+//! An image may have no program that ends at once. So each container names a missing command: the
+//! kubelet pulls the image, the start fails, and the Job deletes itself.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,8 @@ const INHERITED: [&str; 7] = [
 ];
 
 impl WorkloadSpec {
-    /// A Job beside each mover whose pods will start there, and a Job on any fitting node for each other template of lasting pods.
+    /// A Job beside each mover whose pods will start there, and a Job on any fitting node for each
+    /// other template of lasting pods.
     #[must_use]
     pub fn image_pulls(&self, key: &WorkloadKey) -> Vec<Value> {
         let mut sets = self.volume_sets();

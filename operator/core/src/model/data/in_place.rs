@@ -1,7 +1,8 @@
 //! The `Cluster` of a source, which another tool deploys.
 //!
-//! The driver extends lists that have one owner each. As a second field manager, Hanse would make the tool's upgrades fail, or lose its
-//! additions to them. So Hanse writes only a request, and a webhook renews the additions in each write of the `Cluster`.
+//! The driver extends lists that have one owner each. As a second field manager, Hanse would make
+//! the tool's upgrades fail, or lose its additions to them. So Hanse writes only a request, and a
+//! webhook renews the additions in each write of the `Cluster`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -26,8 +27,9 @@ use crate::{
 /// Annotation on a `Cluster`: its [`DatabaseSetup`]. Only the webhook writes it.
 const SETUP_ANNOTATION: &str = "hanse.dev/database";
 
-/// Annotation in a write of a `Cluster`: its next [`DatabaseSetup`], or `null` for none. The webhook removes it, and the hold's policy
-/// denies a write that still has it. So no other write changes the role, which `CloudNativePG` refuses during a demotion.
+/// Annotation in a write of a `Cluster`: its next [`DatabaseSetup`], or `null` for none. The
+/// webhook removes it, and the hold's policy denies a write that still has it. So no other write
+/// changes the role, which `CloudNativePG` refuses during a demotion.
 const REQUEST_ANNOTATION: &str = "hanse.dev/database-request";
 
 /// The request of a former source, which applies the additions itself from then on.
@@ -43,7 +45,8 @@ const LOCAL_ANNOTATIONS: [&str; 3] = [
     "cnpg.io/reloadedAt",
 ];
 
-/// The default of the CRD. A tool that creates the `Cluster` without server-side apply becomes the manager of that default.
+/// The default of the CRD. A tool that creates the `Cluster` without server-side apply becomes the
+/// manager of that default.
 const DEFAULT_SMART_SHUTDOWN_SECONDS: u64 = 180;
 
 /// The additions that the `Cluster` of a source is to have.
@@ -94,20 +97,23 @@ impl DatabaseSetup {
         json!({"metadata": {"annotations": {REQUEST_ANNOTATION: json!(setup).to_string()}}})
     }
 
-    /// The merge patch that leaves the additions in a `Cluster`, and has the webhook renew them no more.
+    /// The merge patch that leaves the additions in a `Cluster`, and has the webhook renew them no
+    /// more.
     #[must_use]
     pub fn release() -> Value {
         json!({"metadata": {"annotations": {REQUEST_ANNOTATION: RELEASE}}})
     }
 
-    /// The additions that only some roles have, as `fieldsV1`. The webhook's fields have no manager, so no apply would remove them.
+    /// The additions that only some roles have, as `fieldsV1`. The webhook's fields have no
+    /// manager, so no apply would remove them.
     #[must_use]
     pub fn fields_of_roles() -> Value {
         let settings = json!({"f:parameters": {format!("f:{CLOSED}"): {}, "f:archive_mode": {}}, "f:synchronous": {}});
         json!({"f:spec": {"f:bootstrap": {"f:initdb": {}, "f:pg_basebackup": {}}, "f:postgresql": settings}})
     }
 
-    /// The merge patch that makes `cluster` plain without the webhook. Hanse then manages the lists that it has changed.
+    /// The merge patch that makes `cluster` plain without the webhook. Hanse then manages the lists
+    /// that it has changed.
     #[must_use]
     pub fn removal(&self, cluster: &Value) -> Value {
         removal(cluster, &self.setup.workload)
@@ -148,8 +154,9 @@ fn drop_default_timeout(cluster: &mut Value) {
     }
 }
 
-/// The `Cluster` that a write of `new` stores; `None` if Hanse has nothing to do with it. `old` is null in a creation, and `wanted` is then
-/// the setup of the source that has a `Cluster` of this name. `now` is in seconds since 1970.
+/// The `Cluster` that a write of `new` stores; `None` if Hanse has nothing to do with it. `old` is
+/// null in a creation, and `wanted` is then the setup of the source that has a `Cluster` of this
+/// name. `now` is in seconds since 1970.
 #[must_use]
 pub fn admitted_database(
     new: &Value,
@@ -201,7 +208,8 @@ pub fn admitted_database_within(
     Some(cluster)
 }
 
-/// The webhook of `CloudNativePG` derives this parameter before Hanse's webhook runs, and refuses any other value afterwards.
+/// The webhook of `CloudNativePG` derives this parameter before Hanse's webhook runs, and refuses
+/// any other value afterwards.
 fn renew_archive_mode(cluster: &mut Value) {
     let mode = if annotation(cluster, SKIP_ARCHIVING) == Some("enabled") {
         "off"
@@ -237,8 +245,8 @@ pub(crate) fn pooled_database(object: &Value) -> Option<&str> {
         .filter(|_| is_pooler)
 }
 
-/// The Secrets that are to be the same in each member: the logins and the CA that `CloudNativePG` generates, and the Secrets that `cluster`
-/// names in fields of its own.
+/// The Secrets that are to be the same in each member: the logins and the CA that `CloudNativePG`
+/// generates, and the Secrets that `cluster` names in fields of its own.
 pub(crate) fn secrets_of(cluster: &Value) -> Vec<String> {
     let name = text(cluster, "/metadata/name");
     let mut names = Vec::from(["app", "superuser", "ca"].map(|suffix| format!("{name}-{suffix}")));

@@ -1,4 +1,5 @@
-//! The mover of one set of volumes. Its pod gets the scheduling and security settings of the application's pod.
+//! The mover of one set of volumes. Its pod gets the scheduling and security settings of the
+//! application's pod.
 
 use serde_json::{Value, json};
 
@@ -57,7 +58,8 @@ pub(super) fn role(site: &Site<'_>) -> &'static str {
     }
 }
 
-/// The address of a set's mover in the own member. The set's other Service leads to the primary's member.
+/// The address of a set's mover in the own member. The set's other Service leads to the primary's
+/// member.
 pub(super) fn local_address(set: &VolumeSet<'_>, key: &WorkloadKey) -> String {
     format!("{}-local:{SIBLING_PORT}", set.name(key))
 }
@@ -71,7 +73,8 @@ pub(super) fn local_service(set: &VolumeSet<'_>, key: &WorkloadKey) -> Value {
     })
 }
 
-/// Its wave makes an application without a guard wait until the mover has finished restoring and no longer follows.
+/// Its wave makes an application without a guard wait until the mover has finished restoring and no
+/// longer follows.
 pub(super) fn deployment(site: &Site<'_>, set: &VolumeSet<'_>, all: &[VolumeSet<'_>]) -> Value {
     let (name, labels) = set.endpoint(site.key);
     let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
@@ -119,7 +122,8 @@ fn pod(site: &Site<'_>, set: &VolumeSet<'_>) -> Value {
         mounts.push(json!({"name": volume, "mountPath": format!("/volumes/{}", claim.name)}));
     }
     let spec = site.spec;
-    // An idle mover takes its role from its Secret, and so keeps its pod and its disks. Only a guard knows when the role has changed.
+    // An idle mover takes its role from its Secret, and so keeps its pod and its disks. Only a
+    // guard knows when the role has changed.
     let has_guards =
         !set.is_sole && !set.spans_nodes && (spec.source.is_none() || spec.has_fences());
     let role = if has_guards { "idle" } else { role(site) };
@@ -128,7 +132,8 @@ fn pod(site: &Site<'_>, set: &VolumeSet<'_>) -> Value {
     // The application waits while the mover works in a pause.
     let is_awaited = spec.pauses_for_copies() && (has_guards || site.role.serves());
     let cpu = if is_awaited { "100m" } else { "10m" };
-    // Each copy has new threads. With glibc's default, the arena of each thread would keep the memory of a whole directory.
+    // Each copy has new threads. With glibc's default, the arena of each thread would keep the
+    // memory of a whole directory.
     let mut variables = vec![json!({"name": "MALLOC_ARENA_MAX", "value": "1"})];
     if !set.is_sole {
         variables.push(json!({"name": "HANSE_MOVER_SET", "value": local_address(set, site.key)}));
@@ -160,7 +165,8 @@ pub(super) fn security(set: &VolumeSet<'_>) -> Value {
         "runAsUser": user, "runAsNonRoot": user != 0, "capabilities": capabilities,
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "seccompProfile": {"type": "RuntimeDefault"},
     });
-    // The runtime labels a volume for each container that mounts it, and only containers with that label can use it.
+    // The runtime labels a volume for each container that mounts it, and only containers with that
+    // label can use it.
     let mut containers = set.pods.iter().flat_map(|it| it.pod["containers"].parts());
     let label = containers.find_map(|container| {
         let options = &container["securityContext"]["seLinuxOptions"];
@@ -172,7 +178,8 @@ pub(super) fn security(set: &VolumeSet<'_>) -> Value {
     security
 }
 
-/// Lets the mover run only where the application may run, near the application's pod, and with that pod's access to images and files.
+/// Lets the mover run only where the application may run, near the application's pod, and with that
+/// pod's access to images and files.
 fn inherit(mover: &mut Value, spec: &WorkloadSpec, set: &VolumeSet<'_>) {
     let Some(mounting) = set.pods.first() else {
         return;
@@ -188,7 +195,8 @@ fn inherit(mover: &mut Value, spec: &WorkloadSpec, set: &VolumeSet<'_>) {
             mover[field] = value.into();
         }
     }
-    // The mover requests no device, so no admission plugin lets it join its pod on a node with GPUs.
+    // The mover requests no device, so no admission plugin lets it join its pod on a node with
+    // GPUs.
     for toleration in device_tolerations(&PodDemand::of(&pod.into()).resources) {
         if !items(mover, "/tolerations").any(|known| *known == toleration) {
             prepend(mover, "tolerations", toleration);
@@ -235,8 +243,9 @@ fn pull_secrets<'a>(spec: &'a WorkloadSpec, pod: &'a Json) -> Option<&'a Json> {
     })
 }
 
-/// A follower's mover is the first pod on its claims, and so decides their node or zone. It keeps away from other movers as the
-/// application's pods keep away from one another. The rules are only wishes, so that a mover can always join its pod.
+/// A follower's mover is the first pod on its claims, and so decides their node or zone. It keeps
+/// away from other movers as the application's pods keep away from one another. The rules are only
+/// wishes, so that a mover can always join its pod.
 fn inherit_spread(
     mover: &mut Value,
     key: &WorkloadKey,

@@ -1,6 +1,8 @@
-//! Keeps the primary's mover on the node of its application's pod, to which a `ReadWriteOnce` volume has to be attached.
+//! Keeps the primary's mover on the node of its application's pod, to which a `ReadWriteOnce`
+//! volume has to be attached.
 //!
-//! The mover is tied to that pod by pod affinity, so that a node autoscaler can move both and remove their node.
+//! The mover is tied to that pod by pod affinity, so that a node autoscaler can move both and
+//! remove their node.
 
 use serde_json::{Value, json};
 
@@ -13,7 +15,8 @@ use crate::model::fields::{items, text};
 /// The annotation of a mover's pod that has no requests, because its node is full.
 const SQUEEZED_ANNOTATION: &str = "hanse.dev/without-requests";
 
-/// The annotation of a mover's pod with the node of its application's pod. A change of that node replaces the mover.
+/// The annotation of a mover's pod with the node of its application's pod. A change of that node
+/// replaces the mover.
 const NODE_ANNOTATION: &str = "hanse.dev/beside-pod-on";
 
 /// The labels that the next version of a pod lacks.
@@ -71,8 +74,9 @@ fn tied_node(pod: &Value) -> Option<&str> {
         .or_else(|| named_node(pod))
 }
 
-/// The primary's mover `wanted` on the node of the pods that use its claims. `running` is its live Deployment, and `pods` are the
-/// application's pods and the movers' pods. A mover beside its pod stays as it is.
+/// The primary's mover `wanted` on the node of the pods that use its claims. `running` is its live
+/// Deployment, and `pods` are the application's pods and the movers' pods. A mover beside its pod
+/// stays as it is.
 #[must_use]
 pub fn with_mover_beside(wanted: &Value, running: &Value, pods: &[Value]) -> Value {
     let (users, running) = (Users::of(wanted, pods), &running["spec"]["template"]);
@@ -97,7 +101,8 @@ pub fn with_mover_beside(wanted: &Value, running: &Value, pods: &[Value]) -> Val
     placed
 }
 
-/// Ties the `template` of a mover to `pod`. The tie is `by_name` of the node if other pods have all labels of `pod`.
+/// Ties the `template` of a mover to `pod`. The tie is `by_name` of the node if other pods have all
+/// labels of `pod`.
 fn tie(template: &mut Value, pod: &Value, by_name: bool) {
     let node = text(pod, "/spec/nodeName");
     let mut labels = pod["metadata"]["labels"]
@@ -130,13 +135,15 @@ fn keep_tie(template: &mut Value, running: &Value) {
     }
 }
 
-/// Takes the requests off the mover `wanted` once the node of its application's pod has had no room for it. It may not run on another node,
-/// so no autoscaler helps. The arguments are those of [`with_mover_beside`]. Returns whether the mover is to run without requests.
+/// Takes the requests off the mover `wanted` once the node of its application's pod has had no room
+/// for it. It may not run on another node, so no autoscaler helps. The arguments are those of
+/// [`with_mover_beside`]. Returns whether the mover is to run without requests.
 #[doc(hidden)]
 pub fn squeeze_mover(wanted: &mut Value, running: &Value, pods: &[Value]) -> bool {
     let users = Users::of(wanted, pods);
     let terms = &wanted["spec"]["template"]["spec"]["affinity"]["podAffinity"][REQUIRED];
-    // A mover with an outdated tie waits for another reason. A mover of an earlier edition always requires the node of its pod.
+    // A mover with an outdated tie waits for another reason. A mover of an earlier edition always
+    // requires the node of its pod.
     let is_tied = |mover: &Value| match tied_node(mover) {
         Some(node) => users.has_application_on(Some(node)),
         None => terms.is_array() && !users.application.is_empty(),

@@ -1,4 +1,5 @@
-//! Undoes the additions of the fence and of the data drivers, in an object that stays after its workload was deleted.
+//! Undoes the additions of the fence and of the data drivers, in an object that stays after its
+//! workload was deleted.
 
 use serde_json::{Value, json};
 
@@ -23,8 +24,8 @@ pub fn is_added_by_driver(name: &str, workload: &WorkloadKey) -> bool {
     name.starts_with(&object_name(workload))
 }
 
-/// The JSON merge patch after which `object` runs without Hanse; `None` if it does so already. It is meant for the primary alone: a copy
-/// of a database would take writes afterwards.
+/// The JSON merge patch after which `object` runs without Hanse; `None` if it does so already. It
+/// is meant for the primary alone: a copy of a database would take writes afterwards.
 #[must_use]
 pub fn plain_patch(object: &Value, workload: &WorkloadKey) -> Option<Value> {
     let Some(pointer) = GroupKind::of(object).pod_pointer() else {
@@ -75,7 +76,8 @@ fn plain_template(pod: &Value, workload: &WorkloadKey) -> Option<Value> {
     Some(patch)
 }
 
-/// Extends the `patch` of an object with this `spec`, if that lists the pull Secret of the workload.
+/// Extends the `patch` of an object with this `spec`, if that lists the pull Secret of the
+/// workload.
 fn remove_pull_secret(spec: &Value, workload: &WorkloadKey, patch: &mut Value) {
     let (list, added) = (&spec[pull_secret::FIELD], pull_secret::reference(workload));
     if list.as_array().is_some_and(|list| list.contains(&added)) {
@@ -146,7 +148,8 @@ fn plain_settings(settings: &Value) -> Value {
     patch
 }
 
-/// The `spec` of a `Cluster` without the driver's additions that begins as a replica of the `follower` at `host`.
+/// The `spec` of a `Cluster` without the driver's additions that begins as a replica of the
+/// `follower` at `host`.
 pub(crate) fn clone_of(follower: &Value, host: &str, workload: &WorkloadKey) -> Value {
     let mut cluster = follower.clone();
     json_patch::merge(&mut cluster, &database_patch(follower, workload));

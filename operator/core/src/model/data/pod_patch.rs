@@ -1,4 +1,5 @@
-//! The fence of a database, in the annotation with which `CloudNativePG` patches its pods. Each change of it replaces the pods.
+//! The fence of a database, in the annotation with which `CloudNativePG` patches its pods. Each
+//! change of it replaces the pods.
 
 use cronexpr::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -11,7 +12,8 @@ use crate::{
 
 pub(crate) const POD_PATCH: &str = "cnpg.io/podPatch";
 
-/// A database that is unready for longer may be so because of its fence. Each change of its role makes it unready for a moment.
+/// A database that is unready for longer may be so because of its fence. Each change of its role
+/// makes it unready for a moment.
 const UNREADY_SECONDS: i64 = 300;
 
 fn operations(cluster: &Value) -> Vec<Value> {
@@ -60,8 +62,8 @@ pub(super) fn split(cluster: &Value) -> Option<(Vec<Value>, Value)> {
     }
 }
 
-/// `wanted` with the fence of `live`, so that an upgrade of the operator replaces no pod; `None` if the pods are replaced anyway, or that
-/// fence must not be kept. `now` is in seconds since 1970.
+/// `wanted` with the fence of `live`, so that an upgrade of the operator replaces no pod; `None` if
+/// the pods are replaced anyway, or that fence must not be kept. `now` is in seconds since 1970.
 #[must_use]
 pub fn with_running_database_fence(wanted: &Value, live: &Value, now: i64) -> Option<Value> {
     let ((own, new), (own_before, old)) = (split(wanted)?, split(live)?);

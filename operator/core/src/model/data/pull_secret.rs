@@ -1,4 +1,5 @@
-//! The Secret with which fences, guards and movers pull the operator's image in the namespace of a workload.
+//! The Secret with which fences, guards and movers pull the operator's image in the namespace of a
+//! workload.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +58,8 @@ pub(super) fn reference(workload: &WorkloadKey) -> Value {
     json!({"name": format!("{}-pull", object_name(workload))})
 }
 
-/// Whether a Secret of this name is the pull Secret of any workload. Its logins belong to one cluster.
+/// Whether a Secret of this name is the pull Secret of any workload. Its logins belong to one
+/// cluster.
 pub(crate) fn is_pull_secret(name: &str) -> bool {
     name.starts_with("hanse-data-") && name.ends_with("-pull")
 }
@@ -71,7 +73,8 @@ fn append(holder: &mut Value, item: &Value) {
     }
 }
 
-/// Gives the pull Secret to the `spec` of a `Cluster`, or of a pod that already has the pull Secrets of its account.
+/// Gives the pull Secret to the `spec` of a `Cluster`, or of a pod that already has the pull
+/// Secrets of its account.
 pub(crate) fn name_pull_secret(spec: &mut Value, workload: &WorkloadKey) {
     append(spec, &reference(workload));
 }
@@ -87,7 +90,8 @@ fn pods_with(object: &Value, image: &str) -> Vec<String> {
     pointers
 }
 
-/// The account whose pull Secrets the API server would give to `pod`; `None` if the pod lists its own.
+/// The account whose pull Secrets the API server would give to `pod`; `None` if the pod lists its
+/// own.
 fn account_of(pod: &Value) -> Option<&str> {
     let name = [
         text(pod, "/serviceAccountName"),
@@ -109,8 +113,9 @@ pub fn pulling_accounts(object: &Value, image: &str) -> BTreeSet<String> {
     accounts.map(str::to_owned).collect()
 }
 
-/// Gives the pull Secret of `workload` to each pod of `object` that runs `image`. The API server gives a pod the pull Secrets of its account
-/// only if the pod lists none, so such a pod also gets the items that `of_accounts` has for its account.
+/// Gives the pull Secret of `workload` to each pod of `object` that runs `image`. The API server
+/// gives a pod the pull Secrets of its account only if the pod lists none, so such a pod also gets
+/// the items that `of_accounts` has for its account.
 #[doc(hidden)]
 pub fn add_pull_secret(
     object: &mut Value,

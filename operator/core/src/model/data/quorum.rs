@@ -1,4 +1,5 @@
-//! `data.commit: Quorum`: a commit waits for one follower of the synchronous set, so some member of that set has each acknowledged write.
+//! `data.commit: Quorum`: a commit waits for one follower of the synchronous set, so some member of
+//! that set has each acknowledged write.
 //!
 //! ```text
 //!  join:      a follower streams, and attests ─► the ledger adds it ─► the primary learns its name
@@ -38,15 +39,18 @@ pub struct Quorum {
     pub(crate) epoch: Epoch,
     /// The followers that may acknowledge a commit.
     pub(crate) names: BTreeSet<MemberName>,
-    /// The members that may have an acknowledged write which no follower in `names` has: former names, and a new primary.
+    /// The members that may have an acknowledged write which no follower in `names` has: former
+    /// names, and a new primary.
     pub(crate) leaving: BTreeSet<MemberName>,
-    /// The primary's position after it began to use `names`. A follower that has reached it has all writes of `leaving`.
+    /// The primary's position after it began to use `names`. A follower that has reached it has all
+    /// writes of `leaving`.
     pub(crate) mark: Option<LogPosition>,
     /// Whether the source is lost, so that the followers receive nothing.
     pub(crate) is_sealed: bool,
     /// The positions at which followers have stopped.
     pub(crate) sealed: BTreeMap<MemberName, LogPosition>,
-    /// The standbys whose acknowledged writes are all in the primary: each has been in `names`, or the primary, since the last loss.
+    /// The standbys whose acknowledged writes are all in the primary: each has been in `names`, or
+    /// the primary, since the last loss.
     pub(crate) disposable: BTreeSet<MemberName>,
 }
 
@@ -141,7 +145,8 @@ impl Quorum {
     }
 }
 
-/// The name holds for one primary, so a follower that reaches a former primary acknowledges nothing there.
+/// The name holds for one primary, so a follower that reaches a former primary acknowledges nothing
+/// there.
 fn connection_name(member: &MemberName, primary: Epoch) -> String {
     let name = format!("{}-{member}", primary.0);
     if name.len() <= MAX_NAME_BYTES {

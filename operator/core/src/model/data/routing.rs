@@ -1,8 +1,11 @@
-//! Keeps the clients of `NAME-primary` away from a database that takes no writes. A connection pool would stay on such a database.
+//! Keeps the clients of `NAME-primary` away from a database that takes no writes. A connection pool
+//! would stay on such a database.
 //!
-//! The Service of a source leads nowhere at first, so that gateways hold new connections. Followers use the same Service, so it has to lead
-//! to the read-only source of a handover that lasts. That source is *closed*: it admits only replication. A Service and a database each learn a new role in their own time, so a host keeps the barrier of the former role until its
-//! database proves the new role.
+//! The Service of a source leads nowhere at first, so that gateways hold new connections. Followers
+//! use the same Service, so it has to lead to the read-only source of a handover that lasts. That
+//! source is *closed*: it admits only replication. A Service and a database each learn a new role
+//! in their own time, so a host keeps the barrier of the former role until its database proves the
+//! new role.
 
 use serde_json::{Value, json};
 
@@ -20,14 +23,16 @@ pub(super) const INSTANCE_ROLE_LABEL: &str = "cnpg.io/instanceRole";
 /// The first rule in the `pg_hba.conf` of a closed database.
 pub(super) const REJECT: &str = "host all all all reject";
 
-/// Closes the database in the `spec` of a `Cluster`. In `pg_hba.conf`, `all` matches no physical replication.
+/// Closes the database in the `spec` of a `Cluster`. In `pg_hba.conf`, `all` matches no physical
+/// replication.
 pub(super) fn close(spec: &mut Value) {
     prepend(object_at(spec, &["postgresql"]), "pg_hba", json!(REJECT));
     object_at(spec, &["postgresql", "parameters"])[CLOSED] = json!("on");
 }
 
 impl Role {
-    /// `wanted` with the barrier that `live` has from an earlier role; `None` if `live` has no such barrier.
+    /// `wanted` with the barrier that `live` has from an earlier role; `None` if `live` has no such
+    /// barrier.
     #[must_use]
     pub fn with_former_barrier(self, wanted: &Value, live: &Value) -> Option<Value> {
         let leads_elsewhere = !live["spec"]["selector"][ELSEWHERE_LABEL].is_null();
@@ -51,7 +56,8 @@ impl Role {
         }
     }
 
-    /// Whether a database needs no barrier of an earlier role. A follower that streams from a primary has reached it through the Service.
+    /// Whether a database needs no barrier of an earlier role. A follower that streams from a
+    /// primary has reached it through the Service.
     #[must_use]
     pub fn is_proven_by(self, sample: &Sample) -> bool {
         match self {

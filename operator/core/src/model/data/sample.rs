@@ -8,7 +8,8 @@ use crate::id::Epoch;
 /// The longest problem, in characters.
 const MAX_PROBLEM: usize = 300;
 
-/// The time in which the movers of one member begin to save their files for one order. The mover has the same bound.
+/// The time in which the movers of one member begin to save their files for one order. The mover
+/// has the same bound.
 const SAVED_WITHIN_SECONDS: u64 = 600;
 
 /// One answer of a pod.
@@ -104,7 +105,8 @@ impl Probe {
 }
 
 impl Sample {
-    /// The sample of a copy that consists of this set of volumes and `other`. The copy is only as good as its worst set.
+    /// The sample of a copy that consists of this set of volumes and `other`. The copy is only as
+    /// good as its worst set.
     #[must_use]
     pub fn with_set(mut self, other: Self) -> Self {
         self.age = self.age.zip(other.age).map(|(own, other)| own.max(other));
@@ -136,7 +138,8 @@ impl Sample {
 }
 
 impl OlderCopy {
-    /// The copies of a round have one time. Each mover saves its replaced files at a time of its own, while the application is stopped.
+    /// The copies of a round have one time. Each mover saves its replaced files at a time of its
+    /// own, while the application is stopped.
     fn is_same_as(&self, other: &Self) -> bool {
         let are_replaced = [self.reason, other.reason] == [KeptFor::Replaced; 2];
         self.as_of == other.as_of
@@ -145,8 +148,9 @@ impl OlderCopy {
 }
 
 impl QuorumOrders {
-    /// The position to attest, if two samples in a row prove this member's duty. The processes of a database load a new setting one after
-    /// the other, so the first sample with that setting proves nothing.
+    /// The position to attest, if two samples in a row prove this member's duty. The processes of a
+    /// database load a new setting one after the other, so the first sample with that setting
+    /// proves nothing.
     #[must_use]
     pub fn attestation(&self, earlier: &Sample, latest: &Sample) -> Option<LogPosition> {
         self.proven_by(earlier)?;
@@ -170,7 +174,8 @@ impl QuorumOrders {
     }
 }
 
-/// A mover lists its older copies in comments, because a series for each copy would fill a Prometheus.
+/// A mover lists its older copies in comments, because a series for each copy would fill a
+/// Prometheus.
 fn older_copies(metrics: &str) -> Vec<OlderCopy> {
     let listed = metrics.lines();
     let listed = listed.filter_map(|line| line.strip_prefix("# KEPT "));

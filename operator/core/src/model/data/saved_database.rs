@@ -1,4 +1,5 @@
-//! The objects that save a diverged database before it rejoins: a Job, and a claim that Hanse never deletes.
+//! The objects that save a diverged database before it rejoins: a Job, and a claim that Hanse never
+//! deletes.
 
 use serde_json::{Value, json};
 
@@ -24,7 +25,8 @@ pub struct SavedDatabase<'a> {
 }
 
 impl<'a> SavedDatabase<'a> {
-    /// Chooses among the `claims` of the namespace. `None` if the `Cluster` has no primary instance with a claim.
+    /// Chooses among the `claims` of the namespace. `None` if the `Cluster` has no primary instance
+    /// with a claim.
     #[must_use]
     pub fn new(key: &WorkloadKey, cluster: &'a Value, claims: &'a [Value]) -> Option<Self> {
         let instance = cluster["status"]["currentPrimary"].as_str()?;
@@ -56,7 +58,8 @@ impl<'a> SavedDatabase<'a> {
         json!({"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": self.name}, "spec": spec})
     }
 
-    /// The Job for the order of `epoch`. It runs beside the instance's pod, to whose node the volumes are attached.
+    /// The Job for the order of `epoch`. It runs beside the instance's pod, to whose node the
+    /// volumes are attached.
     #[must_use]
     pub fn job(&self, epoch: Epoch, image: &str) -> Value {
         let mut volumes =

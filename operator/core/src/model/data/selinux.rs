@@ -1,6 +1,7 @@
 //! One `SELinux` level for a mover and the pods of its volumes.
 //!
-//! Some nodes give each pod categories of its own, and relabel a volume for each pod that mounts it. Only the last pod would keep its access.
+//! Some nodes give each pod categories of its own, and relabel a volume for each pod that mounts
+//! it. Only the last pod would keep its access.
 
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -11,14 +12,16 @@ use crate::{id::WorkloadKey, model::fields::items, workload::GroupKind};
 /// The categories of a level are `c0` to `c1023`.
 const HALF_OF_THE_CATEGORIES: u16 = 512;
 
-/// Whether a node with this `status.nodeInfo.osImage` gives each pod its own categories. EKS Auto Mode also runs this system. `OpenShift`
-/// gives all pods of a namespace one level, and refuses any other level.
+/// Whether a node with this `status.nodeInfo.osImage` gives each pod its own categories. EKS Auto
+/// Mode also runs this system. `OpenShift` gives all pods of a namespace one level, and refuses any
+/// other level.
 #[must_use]
 pub fn separates_pods(os_image: &str) -> bool {
     os_image.contains("Bottlerocket")
 }
 
-/// Gives the pods of `object` the workload's level, if they are movers or have a guard, and name no level of their own.
+/// Gives the pods of `object` the workload's level, if they are movers or have a guard, and name no
+/// level of their own.
 pub fn share_selinux_level(object: &mut Value, workload: &WorkloadKey) {
     let pointer = GroupKind::of(object).pod_pointer();
     let pointer = pointer.and_then(|pod| pod.strip_suffix("/spec"));

@@ -1,7 +1,8 @@
 //! The claims of the driver `Volumes`, in sets that each have a mover and a store.
 //!
-//! A set is the claims that must be on one node, because a pod mounts them together. So each ordinal of a `StatefulSet` has a set of
-//! its own. Before the edition of level 5, all claims of a workload are one set.
+//! A set is the claims that must be on one node, because a pod mounts them together. So each
+//! ordinal of a `StatefulSet` has a set of its own. Before the edition of level 5, all claims of a
+//! workload are one set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,12 @@ use crate::{
     workload::{Consistency, Manifest, Runs, WorkloadSpec, fence_users, references},
 };
 
-/// Annotation on a `StatefulSet`: the size of each claim that has outgrown its template, as a JSON object by the claim's name.
+/// Annotation on a `StatefulSet`: the size of each claim that has outgrown its template, as a JSON
+/// object by the claim's name.
 pub(crate) const CLAIM_SIZES_ANNOTATION: &str = "hanse.dev/claim-sizes";
 
-/// Annotation on a `StatefulSet`: the ordinals beyond its replicas whose claims still exist, with commas.
+/// Annotation on a `StatefulSet`: the ordinals beyond its replicas whose claims still exist, with
+/// commas.
 pub(crate) const IDLE_ORDINALS_ANNOTATION: &str = "hanse.dev/idle-ordinals";
 
 /// The label of a mover's pod that the movers of a `StatefulSet`'s ordinals have in common.
@@ -60,7 +63,8 @@ pub(super) struct VolumeSet<'a> {
     pub(super) pods: Vec<Mounting<'a>>,
     /// Whether it is the only set of an earlier edition, whose objects have no suffix.
     pub(super) is_sole: bool,
-    /// Whether pods on any node mount its claims. They then get no guard and no pause, which both need the mover's node.
+    /// Whether pods on any node mount its claims. They then get no guard and no pause, which both
+    /// need the mover's node.
     pub(super) spans_nodes: bool,
 }
 
@@ -154,7 +158,8 @@ impl<'a> VolumeSet<'a> {
         format!("{}-{}", object_name(key), short_hash(self.first_claim()))
     }
 
-    /// The name of its store's claim. A `StatefulSet` derives that name from a template, so that each pod mounts the store of its ordinal.
+    /// The name of its store's claim. A `StatefulSet` derives that name from a template, so that
+    /// each pod mounts the store of its ordinal.
     pub(super) fn store(&self, key: &WorkloadKey) -> String {
         match self.ordinal() {
             Some((set, ordinal)) => format!("{}-{}-{ordinal}", object_name(key), set.name),
@@ -183,7 +188,8 @@ impl<'a> VolumeSet<'a> {
         (self.name(key), labels)
     }
 
-    /// The mover runs as the application's user. If that is root, or not one known user, it needs root to read files and set their owners.
+    /// The mover runs as the application's user. If that is root, or not one known user, it needs
+    /// root to read files and set their owners.
     pub(super) fn user(&self) -> u64 {
         let mut users = BTreeSet::new();
         for mounting in &self.pods {
@@ -220,7 +226,8 @@ impl<'a> VolumeSet<'a> {
     }
 }
 
-/// Keeps the size of a claim that somebody has expanded, because the API server refuses a smaller size.
+/// Keeps the size of a claim that somebody has expanded, because the API server refuses a smaller
+/// size.
 pub fn keep_claim_size(wanted: &mut Value, live: &Value) {
     const SIZE: &str = "/spec/resources/requests/storage";
     let bytes = |size: &Value| thousandths(size.to_string().trim_matches('"'));
@@ -269,7 +276,8 @@ impl WorkloadSpec {
         self.copies_volumes() && self.volume_sets().iter().any(|set| set.user() == 0)
     }
 
-    /// The first object whose pods mount a claim and name no `SELinux` level, which their mover would inherit.
+    /// The first object whose pods mount a claim and name no `SELinux` level, which their mover
+    /// would inherit.
     #[must_use]
     pub fn lacks_selinux_level(&self) -> Option<&Manifest> {
         let has_level =
@@ -331,7 +339,8 @@ impl WorkloadSpec {
         claim.origin.is_none() && claim.is_read_write_many() && pods > 1
     }
 
-    /// The most pods that an object runs at once; two if that number is not known. An object without replicas keeps its first claims.
+    /// The most pods that an object runs at once; two if that number is not known. An object
+    /// without replicas keeps its first claims.
     fn most_pods(&self, manifest: &Manifest) -> u64 {
         match manifest.group_kind().runs() {
             Runs::Replicas | Runs::NamedReplicas => {
@@ -344,7 +353,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// The claims among the manifests, and the claims of as many ordinals as `ordinals` names. The list ends once it is beyond all limits.
+    /// The claims among the manifests, and the claims of as many ordinals as `ordinals` names. The
+    /// list ends once it is beyond all limits.
     fn claims_up_to(&self, ordinals: impl Fn(&Manifest) -> u64) -> Vec<Claim<'_>> {
         let mut claims = Vec::new();
         for manifest in &self.manifests {
@@ -393,7 +403,8 @@ impl WorkloadSpec {
         self.copies_volumes() && self.manifests.iter().any(is_annotated)
     }
 
-    /// Whether the claim or the store of this name belongs to an ordinal of a `StatefulSet` with `whenScaled: Delete`.
+    /// Whether the claim or the store of this name belongs to an ordinal of a `StatefulSet` with
+    /// `whenScaled: Delete`.
     #[doc(hidden)]
     #[must_use]
     pub fn deletes_when_scaled(&self, key: &WorkloadKey, claim: &str) -> bool {
@@ -454,7 +465,8 @@ impl WorkloadSpec {
     }
 }
 
-/// Joins the groups whose claims one pod of `mounting` has. If its pods have a claim in common, they all share that claim's node.
+/// Joins the groups whose claims one pod of `mounting` has. If its pods have a claim in common,
+/// they all share that claim's node.
 fn join_by_pod<'a>(groups: &mut Vec<Vec<Claim<'a>>>, mounting: &Mounting<'a>) {
     let own_ordinal = |claim: &Claim<'_>| {
         let origin = claim

@@ -1,5 +1,6 @@
-//! The objects for one copy with `consistency: Snapshot`: a `VolumeSnapshot` of each claim of a mover, a claim from each snapshot, and a
-//! reader that mounts these claims. The mover's pod owns them all.
+//! The objects for one copy with `consistency: Snapshot`: a `VolumeSnapshot` of each claim of a
+//! mover, a claim from each snapshot, and a reader that mounts these claims. The mover's pod owns
+//! them all.
 
 use serde_json::{Value, json};
 
@@ -19,7 +20,8 @@ pub struct Snapshot<'a> {
     /// The number of the mover's claim that it is of.
     claim: usize,
     mover_pod: &'a Value,
-    /// The pod's specification in the mover's Deployment, which lacks the additions of admission webhooks.
+    /// The pod's specification in the mover's Deployment, which lacks the additions of admission
+    /// webhooks.
     template: &'a Value,
 }
 
@@ -87,7 +89,8 @@ impl<'a> Snapshot<'a> {
         self.object(&format!("{group}/v1"), kind, &spec)
     }
 
-    /// The claim from the ready `snapshot` of the claim `source`. A volume may be larger than its claim has requested.
+    /// The claim from the ready `snapshot` of the claim `source`. A volume may be larger than its
+    /// claim has requested.
     #[must_use]
     pub fn claim(&self, source: &Value, snapshot: &Value) -> Value {
         let restored = &snapshot["status"]["restoreSize"];
@@ -104,7 +107,8 @@ impl<'a> Snapshot<'a> {
         self.object("v1", CLAIM, &spec)
     }
 
-    /// The reader runs like the mover, on any of its nodes. For a claim that is read-only, the kubelet changes no file's group.
+    /// The reader runs like the mover, on any of its nodes. For a claim that is read-only, the
+    /// kubelet changes no file's group.
     #[must_use]
     pub fn reader(&self) -> Value {
         let mover = &self.template["containers"][0];

@@ -1,4 +1,5 @@
-//! The driver `Volumes`: each set of claims has a mover pod in each member, and followers' movers copy the files from the source's movers.
+//! The driver `Volumes`: each set of claims has a mover pod in each member, and followers' movers
+//! copy the files from the source's movers.
 
 use serde_json::{Value, json};
 
@@ -151,9 +152,10 @@ fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
     }
 }
 
-/// Puts the orders and the settings into the mover's Secret, so that their change restarts no pod. A running pod may get the Secret a
-/// minute late, so a `rewind` is part of the pod. A `resync` restarts the mover: a mover that keeps its pod does that itself, because the
-/// order ends with the next promotion, which must not wait for a new pod.
+/// Puts the orders and the settings into the mover's Secret, so that their change restarts no pod.
+/// A running pod may get the Secret a minute late, so a `rewind` is part of the pod. A `resync`
+/// restarts the mover: a mover that keeps its pod does that itself, because the order ends with the
+/// next promotion, which must not wait for a new pod.
 pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     let discard = orders.discard.map(|epoch| epoch.0.to_string());
     if object["kind"] == "Secret" && object["metadata"]["name"] == object_name(site.key) {

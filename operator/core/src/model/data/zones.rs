@@ -1,5 +1,5 @@
-//! Keeps the mover of a pod with GPUs in a zone that has such nodes. A follower's mover is the first pod on its claims, and so decides the
-//! zone of their disks.
+//! Keeps the mover of a pod with GPUs in a zone that has such nodes. A follower's mover is the
+//! first pod on its claims, and so decides the zone of their disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,8 @@ impl DeviceZones {
         }
     }
 
-    /// If `object` is a mover, it prefers the zones of each device whose taint it tolerates. It tolerates the devices of its application.
+    /// If `object` is a mover, it prefers the zones of each device whose taint it tolerates. It
+    /// tolerates the devices of its application.
     pub fn steer(&self, object: &mut Value) {
         if !is_mover(object) {
             return;

@@ -25,7 +25,8 @@ pub struct NotListed {
 type Found<'a> = Option<(&'static str, &'a str)>;
 
 impl HostRules {
-    /// Checks priority classes, host names and annotations. To be called with the overrides for this host applied.
+    /// Checks priority classes, host names and annotations. To be called with the overrides for
+    /// this host applied.
     pub fn check_fields(&self, manifest: &Manifest) -> Result<(), NotListed> {
         for (list, found) in [
             ("priorityClasses", self.unlisted_class(manifest)),
@@ -96,8 +97,8 @@ impl HostRules {
 }
 
 impl Grant {
-    /// Refuses a Service of type `ExternalName` unless the guest may reach every destination anyway. To be called with the overrides for
-    /// this host applied.
+    /// Refuses a Service of type `ExternalName` unless the guest may reach every destination
+    /// anyway. To be called with the overrides for this host applied.
     pub fn check_external_names(&self, spec: &WorkloadSpec) -> Result<(), SpecError> {
         let is_alias = |manifest: &&Manifest| {
             let service_type = manifest.object().pointer("/spec/type");

@@ -49,7 +49,8 @@ fn object(kind: &str, spec: &Value) -> Value {
     json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec})
 }
 
-/// Expects these words in the refusal, or no refusal without words. A grant without lists allows the object.
+/// Expects these words in the refusal, or no refusal without words. A grant without lists allows
+/// the object.
 fn assert_fields(object: Value, words: &str) {
     let manifest = Manifest::try_from(object).unwrap();
     assert_eq!(HostRules::default().check_fields(&manifest), Ok(()));

@@ -1,4 +1,5 @@
-//! The grants of a host together with the rules that only this host knows. The ledger never gets the rules.
+//! The grants of a host together with the rules that only this host knows. The ledger never gets
+//! the rules.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,8 @@ use crate::{id::WorkloadKey, workload::GroupKind};
 /// The notice period of a grant that names none.
 pub const DEFAULT_NOTICE_SECONDS: u32 = 60;
 
-/// The limits of a grant that the host checks before it applies a guest's objects. `None` is no limit.
+/// The limits of a grant that the host checks before it applies a guest's objects. `None` is no
+/// limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostRules {
     /// The most namespaces of a guest owner with workloads in this host.
@@ -21,7 +23,8 @@ pub struct HostRules {
     pub priority_classes: Option<BTreeSet<String>>,
     /// The host names that objects may claim. A leading `*` matches any prefix.
     pub hostnames: Option<BTreeSet<String>>,
-    /// The annotation keys of Services, Ingresses, routes and service accounts. A trailing `*` matches any suffix.
+    /// The annotation keys of Services, Ingresses, routes and service accounts. A trailing `*`
+    /// matches any suffix.
     pub annotations: Option<BTreeSet<String>>,
     /// The notice period; `None` is [`DEFAULT_NOTICE_SECONDS`].
     pub notice_seconds: Option<u32>,
@@ -64,7 +67,8 @@ impl Hosting {
         covering.map(|(_, rules)| rules)
     }
 
-    /// The lowest visibility among the grants for a guest's namespace. Without a grant, or with an unreadable policy, there is none.
+    /// The lowest visibility among the grants for a guest's namespace. Without a grant, or with an
+    /// unreadable policy, there is none.
     #[must_use]
     pub fn visibility(&self, workload: &WorkloadKey) -> Visibility {
         let grants = self
@@ -77,7 +81,8 @@ impl Hosting {
             .unwrap_or(Visibility::None)
     }
 
-    /// Whether a guest's rollout may query this host's Prometheus: all grants for its namespace say so.
+    /// Whether a guest's rollout may query this host's Prometheus: all grants for its namespace say
+    /// so.
     #[must_use]
     pub fn allows_metrics(&self, workload: &WorkloadKey) -> bool {
         let grants = self.grants.iter();
@@ -85,7 +90,8 @@ impl Hosting {
         !self.is_partial && about.map(|(_, rules)| rules.metrics).min() == Some(true)
     }
 
-    /// Whether each kind has a grant. While an edit takes a workload to another grant, it has objects under both.
+    /// Whether each kind has a grant. While an edit takes a workload to another grant, it has
+    /// objects under both.
     pub(super) fn grants_each(&self, workload: &WorkloadKey, kinds: &BTreeSet<GroupKind>) -> bool {
         let grants = self.grants.iter().map(|(grant, _)| grant);
         let about: Vec<_> = grants.filter(|grant| grant.is_about(workload)).collect();

@@ -72,7 +72,8 @@ fn name(value: &Json) -> &str {
         .unwrap_or(EVERY_NAME)
 }
 
-/// Adds the names in the annotations of external-dns, at any depth: templates pass them on to pods and Services.
+/// Adds the names in the annotations of external-dns, at any depth: templates pass them on to pods
+/// and Services.
 fn annotated<'a>(value: &'a Json, names: &mut Vec<(&'static str, &'a str)>) {
     for key in [
         "external-dns.alpha.kubernetes.io/hostname",

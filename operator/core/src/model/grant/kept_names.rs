@@ -1,7 +1,8 @@
 //! The namespaces of a guest that keep their names in the host.
 //!
-//! Members of every release read a [`Grant`], and a new field would break the code that builds one. So each kept name is an entry of
-//! `kinds`, in a group that no API can have. An older member ignores that entry.
+//! Members of every release read a [`Grant`], and a new field would break the code that builds one.
+//! So each kept name is an entry of `kinds`, in a group that no API can have. An older member
+//! ignores that entry.
 
 use super::{Grant, GrantedNamespaces, Grantee};
 use crate::{
@@ -25,8 +26,8 @@ impl Grant {
         self.kinds.insert(entry(namespace));
     }
 
-    /// Leaves a running guest of `owner` the name that its `namespace` has now, if the grant is for that guest. `is_kept` says whether that
-    /// name is the guest's own.
+    /// Leaves a running guest of `owner` the name that its `namespace` has now, if the grant is for
+    /// that guest. `is_kept` says whether that name is the guest's own.
     #[doc(hidden)]
     pub fn hold_name(&mut self, owner: &OwnerName, namespace: &Namespace, is_kept: bool) {
         let covers = match &self.namespaces {

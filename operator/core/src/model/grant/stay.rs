@@ -7,11 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::{DEFAULT_NOTICE_SECONDS, Hosting, Usage};
 use crate::{id::WorkloadKey, workload::GroupKind};
 
-/// A host's record of a guest workload. It is stored, so it outlives the grant and the operator's process.
+/// A host's record of a guest workload. It is stored, so it outlives the grant and the operator's
+/// process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Stay {
-    /// The notice period of the last grant that covered the workload; `None` is [`DEFAULT_NOTICE_SECONDS`].
+    /// The notice period of the last grant that covered the workload; `None` is
+    /// [`DEFAULT_NOTICE_SECONDS`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notice_seconds: Option<u32>,
     /// The usage of the version that was admitted last.
@@ -35,10 +37,12 @@ pub struct Notice {
 }
 
 impl Stay {
-    /// The record at `now`, in seconds since 1970. `applied` are the kinds that the workload has in the host, so a refused edit
-    /// ends nothing. `revoked` is `None` while no voter says whether the host is a member.
+    /// The record at `now`, in seconds since 1970. `applied` are the kinds that the workload has in
+    /// the host, so a refused edit ends nothing. `revoked` is `None` while no voter says whether
+    /// the host is a member.
     ///
-    /// Returns `None` if an unreadable policy may hold the grant: then no notice starts or runs out.
+    /// Returns `None` if an unreadable policy may hold the grant: then no notice starts or runs
+    /// out.
     #[must_use]
     pub fn reviewed(
         mut self,

@@ -68,8 +68,8 @@ pub struct OverLimit {
 }
 
 impl HostRules {
-    /// Checks that a workload fits beside the `admitted` workloads of this host, which include its own earlier version.
-    /// Only growth is refused, so a lowered limit takes nothing away.
+    /// Checks that a workload fits beside the `admitted` workloads of this host, which include its
+    /// own earlier version. Only growth is refused, so a lowered limit takes nothing away.
     pub fn check_counts<'a>(
         &self,
         key: &WorkloadKey,

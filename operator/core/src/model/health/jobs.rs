@@ -1,4 +1,5 @@
-//! Decides whether a job is ready, and whether it has ended. A running job is healthy; it need not be complete.
+//! Decides whether a job is ready, and whether it has ended. A running job is healthy; it need not
+//! be complete.
 
 use serde_json::Value;
 

@@ -53,7 +53,8 @@ pub(super) fn runs(object: &Value) -> bool {
     }
 }
 
-/// Whether some of its replicas are still to be replaced by newer ones. A pod that is made anew is no newer one.
+/// Whether some of its replicas are still to be replaced by newer ones. A pod that is made anew is
+/// no newer one.
 pub(super) fn rolls_out(object: &Value) -> bool {
     let of = GroupKind::of(object);
     let counts = Counts::of(object);
@@ -85,7 +86,8 @@ impl<'a> Counts<'a> {
         number(self.object, &format!("/status/{field}")).unwrap_or(0)
     }
 
-    /// Progressing, unless `field` counts at least `wanted` replicas. `words` is their state in the message.
+    /// Progressing, unless `field` counts at least `wanted` replicas. `words` is their state in the
+    /// message.
     fn at_least(&self, field: &str, wanted: u64, words: &str) -> Result<(), Health> {
         let found = self.get(field);
         if found >= wanted {
@@ -137,7 +139,8 @@ fn refused_pods(object: &Value) -> Option<Health> {
     Some(Health::Refused { message })
 }
 
-/// The checks for all kinds with replicas. `rolled_out` checks the rollout, if the kind has a rollout.
+/// The checks for all kinds with replicas. `rolled_out` checks the rollout, if the kind has a
+/// rollout.
 fn replicas(object: &Value, rolled_out: impl FnOnce() -> Result<(), Health>) -> Health {
     if let Some(refused) = refused_pods(object) {
         return refused;
@@ -149,7 +152,8 @@ fn replicas(object: &Value, rolled_out: impl FnOnce() -> Result<(), Health>) -> 
     let steps = || {
         rolled_out()?;
         counts.at_least("readyReplicas", counts.wanted, "ready")?;
-        // A status omits a count of zero. Without a minimum ready time, every ready replica is available.
+        // A status omits a count of zero. Without a minimum ready time, every ready replica is
+        // available.
         let must_age = number(object, "/spec/minReadySeconds").is_some_and(|seconds| seconds > 0);
         if must_age || object.pointer("/status/availableReplicas").is_some() {
             counts.at_least("availableReplicas", counts.wanted, "available")?;
@@ -163,8 +167,8 @@ fn stateful_set(object: &Value) -> Health {
     replicas(object, || stateful_rollout(object))
 }
 
-/// A rollout is over when its strategy has nothing left to replace: with a partition only ordinals from it on, with
-/// `OnDelete` nothing.
+/// A rollout is over when its strategy has nothing left to replace: with a partition only ordinals
+/// from it on, with `OnDelete` nothing.
 fn stateful_rollout(object: &Value) -> Result<(), Health> {
     let counts = Counts::of(object);
     let partition = number(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0);
@@ -288,7 +292,8 @@ fn claim(object: &Value) -> Health {
     }
 }
 
-/// A lack that does not keep an application from serving: on bare metal a load balancer never gets an address.
+/// A lack that does not keep an application from serving: on bare metal a load balancer never gets
+/// an address.
 pub(super) fn remark(object: &Value) -> Option<&'static str> {
     let lacks_address = object["kind"] == "Service"
         && text(object, "/spec/type") == "LoadBalancer"
@@ -304,7 +309,8 @@ fn is_paused(scaler: &Value) -> bool {
         || annotations["autoscaling.keda.sh/paused"] == "true"
 }
 
-/// An autoscaler without metrics still keeps its limits, so only one that cannot scale at all is not ready.
+/// An autoscaler without metrics still keeps its limits, so only one that cannot scale at all is
+/// not ready.
 fn autoscaler(object: &Value) -> Health {
     match condition(object, "AbleToScale") {
         Some(("False", reason, message)) => {

@@ -8,7 +8,8 @@ use super::{
 };
 use crate::workload::{GroupKind, Stop};
 
-/// The labels of the pods that a known controller has started for `object`; `None` if it is no such object.
+/// The labels of the pods that a known controller has started for `object`; `None` if it is no such
+/// object.
 #[must_use]
 pub fn labels_of_pods(object: &Value) -> Option<String> {
     let of = GroupKind::of(object);
@@ -34,8 +35,9 @@ pub fn labels_of_pods(object: &Value) -> Option<String> {
     listed(labels)
 }
 
-/// Whether any of these pods belongs to `object` and has not terminated. A Deployment's pods belong to its `ReplicaSet`s, and a `CronJob`'s
-/// to its Jobs. The intermediate objects of a custom kind are unknown.
+/// Whether any of these pods belongs to `object` and has not terminated. A Deployment's pods belong
+/// to its `ReplicaSet`s, and a `CronJob`'s to its Jobs. The intermediate objects of a custom kind
+/// are unknown.
 #[must_use]
 pub fn runs_any(object: &Value, pods: &[Value]) -> bool {
     let (uid, name) = (
@@ -69,7 +71,8 @@ fn listed(labels: &Map<String, Value>) -> Option<String> {
         .map(|labels| labels.join(","))
 }
 
-/// Whether a container of this pod crashes, or cannot be pulled or created. A wait for a node or a volume usually ends by itself.
+/// Whether a container of this pod crashes, or cannot be pulled or created. A wait for a node or a
+/// volume usually ends by itself.
 #[must_use]
 pub fn has_failing_container(pod: &Value) -> bool {
     let has_crashed = |container: &Value| {
@@ -81,7 +84,8 @@ pub fn has_failing_container(pod: &Value) -> bool {
     container_words(pod).is_some() || items(pod, "/status/containerStatuses").any(has_crashed)
 }
 
-/// The obstacle of these pods: a container that does not start, or else a pod without a node. `None` if they are only slow.
+/// The obstacle of these pods: a container that does not start, or else a pod without a node.
+/// `None` if they are only slow.
 #[must_use]
 pub fn pods_say(pods: &[Value]) -> Option<String> {
     let said = |words: fn(&Value) -> Option<String>| {

@@ -41,8 +41,8 @@ impl Rules {
 
     /// How `object` is doing: by the first rule that is about it, or else by its kind.
     ///
-    /// A kind of Kubernetes itself must be ready by its own rule as well. An expression that cannot be told, such as one about a
-    /// status that is not there yet, is not true.
+    /// A kind of Kubernetes itself must be ready by its own rule as well. An expression that cannot
+    /// be told, such as one about a status that is not there yet, is not true.
     #[must_use]
     pub fn assess(&self, object: &Value) -> Health {
         let by_kind = assess(object);
@@ -58,7 +58,8 @@ impl Rules {
         };
         let decides_alone = is_custom && unsettled(object).is_none();
         if by_kind == Health::Ready || decides_alone {
-            // Without its outdated conditions an object may meet a rule such as `all(…)` vacuously, so it has to meet both.
+            // Without its outdated conditions an object may meet a rule such as `all(…)` vacuously,
+            // so it has to meet both.
             match (rule.assess(object), with_current_conditions(object)) {
                 (Health::Ready, Cow::Owned(current)) => rule.assess(&current),
                 (Health::Failed { .. }, Cow::Owned(current))

@@ -1,4 +1,5 @@
-//! Pods that start slowly by design, such as model servers. Their `startupProbe` outranks the progress deadline of their Deployment.
+//! Pods that start slowly by design, such as model servers. Their `startupProbe` outranks the
+//! progress deadline of their Deployment.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use super::{
 pub enum Startup<'a> {
     /// It is ready.
     Ready,
-    /// It has a node, no container has restarted, and its startup probes allow it this long from that time in RFC 3339.
+    /// It has a node, no container has restarted, and its startup probes allow it this long from
+    /// that time in RFC 3339.
     Within(Duration, &'a str),
     /// Nothing says that it is only slow.
     Unready,
@@ -63,7 +65,8 @@ fn budget(probe: &Value) -> u64 {
     field("/initialDelaySeconds", 0).saturating_add(tries)
 }
 
-/// Takes an exceeded progress deadline out of the status of a Deployment. Returns whether the status had it.
+/// Takes an exceeded progress deadline out of the status of a Deployment. Returns whether the
+/// status had it.
 pub fn waive_progress_deadline(deployment: &mut Value) -> bool {
     let is_exceeded = matches!(
         condition(deployment, "Progressing"),

@@ -1,5 +1,6 @@
-//! Pods that are stuck on a template which their object no longer has, or in an object that is to stop. Their controller waits for them to
-//! become ready before it replaces or deletes them, so the edit that would mend them never arrives.
+//! Pods that are stuck on a template which their object no longer has, or in an object that is to
+//! stop. Their controller waits for them to become ready before it replaces or deletes them, so the
+//! edit that would mend them never arrives.
 
 use cronexpr::jiff::Timestamp;
 use serde_json::Value;
@@ -12,7 +13,8 @@ use super::{
 /// A pod without an obvious fault counts as stuck after it has been unready for so many seconds.
 const UNREADY_SECONDS: i64 = 60;
 
-/// The same for a pod of the template that its `StatefulSet` last ran throughout. Such a pod is more likely to be recovering its data.
+/// The same for a pod of the template that its `StatefulSet` last ran throughout. Such a pod is
+/// more likely to be recovering its data.
 const RECOVERY_SECONDS: i64 = 600;
 
 /// Whether a `StatefulSet` replaces its pods by itself, and has a pod to replace.
@@ -26,8 +28,9 @@ pub fn has_outdated_pods(set: &Value) -> bool {
         && count("/status/updatedReplicas") < count("/status/replicas")
 }
 
-/// Whether a `StatefulSet` cannot reach its zero replicas. In order, its controller deletes an unready pod only if no lower ordinal is
-/// unready, and after a power loss, all pods wait behind their fences.
+/// Whether a `StatefulSet` cannot reach its zero replicas. In order, its controller deletes an
+/// unready pod only if no lower ordinal is unready, and after a power loss, all pods wait behind
+/// their fences.
 #[doc(hidden)]
 #[must_use]
 pub fn cannot_stop(set: &Value) -> bool {
@@ -54,7 +57,8 @@ pub fn stuck_in_set<'a>(set: &Value, pods: &'a [Value], now: i64) -> Option<&'a 
         .iter()
         .filter(|pod| is_controlled_by(pod, set))
         .partition(|pod| is_at(pod, "updateRevision"));
-    // While the new template does not work or is about to be tried, an old pod is worth more than its successor.
+    // While the new template does not work or is about to be tried, an old pod is worth more than
+    // its successor.
     if !has_outdated_pods(set)
         || updated.iter().any(|pod| !holds(pod, "Ready"))
         || outdated.iter().any(|pod| is_terminating(pod))
@@ -89,8 +93,8 @@ pub fn stuck_in_set<'a>(set: &Value, pods: &'a [Value], now: i64) -> Option<&'a 
         .max_by_key(|pod| ordinal(pod))
 }
 
-/// The next pod of a database to delete: it cannot start, and `manager` has changed the database's object since its creation. A slow pod
-/// stays, because it may be recovering.
+/// The next pod of a database to delete: it cannot start, and `manager` has changed the database's
+/// object since its creation. A slow pod stays, because it may be recovering.
 #[must_use]
 pub fn stuck_in_database<'a>(
     database: &Value,
@@ -110,7 +114,8 @@ pub fn stuck_in_database<'a>(
     })
 }
 
-/// Whether a pod has never been ready, or has had the time to come back by itself. `now` is in seconds since 1970.
+/// Whether a pod has never been ready, or has had the time to come back by itself. `now` is in
+/// seconds since 1970.
 #[must_use]
 pub fn is_stuck_for_long(pod: &Value, now: i64) -> bool {
     let ready = items(pod, "/status/conditions").find(|condition| condition["type"] == "Ready");

@@ -1,4 +1,5 @@
-//! The database of a rehearsal: one instance of `CloudNativePG`, cloned from the follower's instances in the same cluster.
+//! The database of a rehearsal: one instance of `CloudNativePG`, cloned from the follower's
+//! instances in the same cluster.
 
 use serde_json::{Value, json};
 
@@ -15,7 +16,8 @@ const POSTGRESQL_PORT: u16 = 5432;
 const STATUS_PORT: u16 = 8000;
 
 impl Scene<'_> {
-    /// The `Cluster` that clones the live `follower`. It has no backups, no cloud identity and no load balancer.
+    /// The `Cluster` that clones the live `follower`. It has no backups, no cloud identity and no
+    /// load balancer.
     #[must_use]
     pub fn database(&self, follower: &Value) -> Value {
         let name = text(follower, "/metadata/name");
@@ -33,15 +35,17 @@ impl Scene<'_> {
         });
         json_patch::merge(&mut spec, &changes);
         // An instance needs the API server, so only the operator's port proves its isolation.
-        // CloudNativePG parses a patched pod over the old pod, so a container at an existing index would inherit fields.
+        // CloudNativePG parses a patched pod over the old pod, so a container at an existing index
+        // would inherit fields.
         let probe =
             json!([{"op": "add", "path": "/spec/initContainers/-", "value": self.probe(&[])}]);
         let annotations = json!({SKIP_ARCHIVING: "enabled", POD_PATCH: probe.to_string()});
         json!({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster", "metadata": {"name": name, "annotations": annotations}, "spec": spec})
     }
 
-    /// The `NetworkPolicies` that let the instances of the `Cluster` `name` reach the API server, and its first Job the follower.
-    /// `api_servers` are the `EndpointSlice`s of the Service `kubernetes`.
+    /// The `NetworkPolicies` that let the instances of the `Cluster` `name` reach the API server,
+    /// and its first Job the follower. `api_servers` are the `EndpointSlice`s of the Service
+    /// `kubernetes`.
     #[must_use]
     pub fn database_policies(&self, name: &str, api_servers: &[Value]) -> [Value; 2] {
         let mut egress = Vec::new();

@@ -1,4 +1,5 @@
-//! Gives the pods of a rehearsal the follower's namespace in the downward API and in their full host names, as a failover would.
+//! Gives the pods of a rehearsal the follower's namespace in the downward API and in their full
+//! host names, as a failover would.
 
 use serde_json::{Value, json};
 
@@ -13,8 +14,9 @@ pub(super) const HOSTS: &str = "hanse-hosts";
 /// The file that this container writes.
 pub(super) const HOSTS_FILE: &str = "/written/hosts";
 
-/// Gives the pods of `template` the namespace `shown`. If they have a host name below a Service, as `has_domain` says, the container
-/// `writer` writes [`HOSTS_FILE`]. The error says why that is impossible.
+/// Gives the pods of `template` the namespace `shown`. If they have a host name below a Service, as
+/// `has_domain` says, the container `writer` writes [`HOSTS_FILE`]. The error says why that is
+/// impossible.
 pub(super) fn disguise(
     template: &mut Value,
     shown: &str,
@@ -56,7 +58,8 @@ fn write_hosts(pod: &mut Value, mut writer: Value) {
     prepend(pod, "volumes", json!({"name": HOSTS, "emptyDir": {}}));
 }
 
-/// Refuses an object that reads its namespace from the file beside its account's token, which the API server alone writes.
+/// Refuses an object that reads its namespace from the file beside its account's token, which the
+/// API server alone writes.
 pub(super) fn check_namespace_file(object: &Value) -> Result<(), String> {
     if object.to_string().contains(NAMESPACE_FILE) {
         return Err("reads its namespace from the files of its account, where a rehearsal cannot put the name of a failover: run a drill".to_owned());

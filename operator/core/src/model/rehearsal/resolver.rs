@@ -1,4 +1,5 @@
-//! The resolver of a rehearsal, which answers the names of the follower's namespace with the rehearsal's own Services.
+//! The resolver of a rehearsal, which answers the names of the follower's namespace with the
+//! rehearsal's own Services.
 
 use serde_json::{Value, json};
 
@@ -41,7 +42,8 @@ impl Scene<'_> {
         ]
     }
 
-    /// `object` with pods that ask the resolver at `address`, in a cluster whose names end in `domain`.
+    /// `object` with pods that ask the resolver at `address`, in a cluster whose names end in
+    /// `domain`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_resolver(&self, object: &Value, address: &str, domain: &str) -> Value {

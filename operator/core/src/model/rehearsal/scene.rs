@@ -1,4 +1,5 @@
-//! The objects of a rehearsal. Its pods have production's passwords, so no object may give them a route out of the namespace.
+//! The objects of a rehearsal. Its pods have production's passwords, so no object may give them a
+//! route out of the namespace.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,8 @@ const API_SERVER: &str = "kubernetes.default.svc:443";
 /// The port at which a follower's mover lends its copy.
 const LOAN_PORT: u16 = 7446;
 
-/// The kinds that a rehearsal starts. Routes, Jobs, policies and custom objects could act outside the namespace.
+/// The kinds that a rehearsal starts. Routes, Jobs, policies and custom objects could act outside
+/// the namespace.
 const KINDS: [(&str, &str); 8] = [
     ("", "ConfigMap"),
     ("", "PersistentVolumeClaim"),
@@ -71,7 +73,8 @@ impl<'a> Scene<'a> {
         format!("hanse-rehearsal-{id}")
     }
 
-    /// Whether a rehearsal has made this namespace. A user may give the label to another namespace, so that a `NetworkPolicy` admits it.
+    /// Whether a rehearsal has made this namespace. A user may give the label to another namespace,
+    /// so that a `NetworkPolicy` admits it.
     #[must_use]
     pub fn is_namespace(name: &str, labels: &BTreeMap<String, String>) -> bool {
         labels
@@ -91,7 +94,8 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// The Namespace, with the pod security of the Namespace `production`, and with its mark as the namespace of a guest.
+    /// The Namespace, with the pod security of the Namespace `production`, and with its mark as the
+    /// namespace of a guest.
     #[must_use]
     pub fn namespace_object(&self, production: &Value) -> Value {
         let mut labels = production["metadata"]["labels"]
@@ -112,7 +116,8 @@ impl<'a> Scene<'a> {
         json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": live["metadata"]["name"]}, "spec": live["spec"]})
     }
 
-    /// The `NetworkPolicies`. The workload's own policies are left out, because the permissions of all policies add up.
+    /// The `NetworkPolicies`. The workload's own policies are left out, because the permissions of
+    /// all policies add up.
     #[must_use]
     pub fn policies(&self) -> [Value; 2] {
         let [dns, unprivileged_dns] = dns_rules();
@@ -136,13 +141,15 @@ impl<'a> Scene<'a> {
         json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.production}}, "podSelector": {"matchLabels": labels}})
     }
 
-    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses.
+    /// The container that ends once its pod reaches neither the operator nor any of the `other`
+    /// addresses.
     pub(super) fn probe(&self, other: &[&str]) -> Value {
         let operator = self.operator.ask.split(',').next().unwrap_or_default();
         self.container(PROBE_JOB, &[&["await-isolation", operator], other].concat())
     }
 
-    /// A small container of the operator's image. A quota may demand a limit for the CPU, and a tenth of a core is enough.
+    /// A small container of the operator's image. A quota may demand a limit for the CPU, and a
+    /// tenth of a core is enough.
     pub(super) fn container(&self, name: &str, arguments: &[&str]) -> Value {
         let security = json!({
             "runAsNonRoot": true, "runAsUser": 65532, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
@@ -180,7 +187,8 @@ impl<'a> Scene<'a> {
         volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
     }
 
-    /// The Job that fills the claims of the Deployment `mover` with the copy of `as_of_ms`. It runs as that mover does.
+    /// The Job that fills the claims of the Deployment `mover` with the copy of `as_of_ms`. It runs
+    /// as that mover does.
     #[must_use]
     pub fn restore_job(mover: &Value, address: std::net::IpAddr, as_of_ms: u64) -> Value {
         let mut pod = mover["spec"]["template"]["spec"].clone();
@@ -215,7 +223,8 @@ impl<'a> Scene<'a> {
         )
     }
 
-    /// The application's objects in `spec`, which has this member's overrides and the values of its Secrets.
+    /// The application's objects in `spec`, which has this member's overrides and the values of its
+    /// Secrets.
     pub fn objects(&self, spec: &WorkloadSpec) -> Result<Vec<Value>, String> {
         let mut objects: Vec<_> = Self::pooler_services(spec).collect();
         for manifest in &spec.manifests {
@@ -252,7 +261,8 @@ impl<'a> Scene<'a> {
         Ok(objects)
     }
 
-    /// The Job [`CHECK_JOB`], from the user's Job. It runs once unless that Job has a `backoffLimit`.
+    /// The Job [`CHECK_JOB`], from the user's Job. It runs once unless that Job has a
+    /// `backoffLimit`.
     pub fn check_job(&self, written: &str) -> Result<Value, String> {
         let mut written: Value = serde_json::from_str(written)
             .map_err(|error| format!("the check is no Job: {error}"))?;
@@ -272,7 +282,8 @@ impl<'a> Scene<'a> {
         Ok(check)
     }
 
-    /// An enforcer may isolate a new pod only after a moment, so each pod waits for its own isolation.
+    /// An enforcer may isolate a new pod only after a moment, so each pod waits for its own
+    /// isolation.
     fn confine(&self, template: &mut Value, has_domain: bool) -> Result<(), String> {
         if !is_template(template) {
             return Err("has no pod".to_owned());
@@ -314,7 +325,8 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// Whether the fields that a rehearsal edits have their types. A check Job has passed no validation.
+/// Whether the fields that a rehearsal edits have their types. A check Job has passed no
+/// validation.
 fn is_template(template: &Value) -> bool {
     let is_object_or_null = |value: &Value| value.is_object() || value.is_null();
     let metadata = &template["metadata"];
@@ -349,7 +361,8 @@ fn only(object: &Value, fields: &[&str]) -> Value {
     Value::Object(kept.collect())
 }
 
-/// A pod of a rehearsal preempts no pod and takes no port of a node. Its volumes are placed before it is, so it asks for no spread.
+/// A pod of a rehearsal preempts no pod and takes no port of a node. Its volumes are placed before
+/// it is, so it asks for no spread.
 fn yield_to_production(pod: &mut Value) {
     let affinity = only(&pod["affinity"], &["nodeAffinity", "podAffinity"]);
     let Some(fields) = pod.as_object_mut() else {

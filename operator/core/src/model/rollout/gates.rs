@@ -16,7 +16,8 @@ use crate::{
 /// The most pods that one HTTP gate calls in one check.
 const MAX_TARGETS: usize = 16;
 
-/// The pods that ran before the new revision was applied, by UID, each with the restarts of its containers.
+/// The pods that ran before the new revision was applied, by UID, each with the restarts of its
+/// containers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OldPods(BTreeMap<String, BTreeMap<String, u64>>);
 
@@ -43,7 +44,8 @@ impl OldPods {
         !self.0.contains_key(text(pod, "/metadata/uid"))
     }
 
-    /// The first container that has restarted more than `most` times since the new revision was applied. A Job has its own limit.
+    /// The first container that has restarted more than `most` times since the new revision was
+    /// applied. A Job has its own limit.
     #[must_use]
     pub fn check_restarts(&self, pods: &[Value], most: u32) -> Option<Reading> {
         let mut lasting = pods
@@ -66,8 +68,8 @@ impl OldPods {
 }
 
 impl HttpGate {
-    /// The names and addresses of the ready pods behind the gate's port of `service`. A pod in its node's network is left out, because its
-    /// address also leads to the node's own ports.
+    /// The names and addresses of the ready pods behind the gate's port of `service`. A pod in its
+    /// node's network is left out, because its address also leads to the node's own ports.
     pub fn targets<'a>(
         &self,
         service: &Value,
@@ -82,7 +84,8 @@ impl HttpGate {
         pods.filter_map(target).take(MAX_TARGETS).collect()
     }
 
-    /// A failure if `service` leads to no pod although the host's `objects` are ready, unless its pods run only in other hosts.
+    /// A failure if `service` leads to no pod although the host's `objects` are ready, unless its
+    /// pods run only in other hosts.
     #[must_use]
     pub fn check_service(
         &self,
@@ -157,7 +160,8 @@ fn pod_port(port: &Value, pod: &Value) -> Option<u16> {
 }
 
 impl PrometheusGate {
-    /// The reading for a response of `/api/v1/query`, or for the reason for its absence. `number` is the gate's position in its list.
+    /// The reading for a response of `/api/v1/query`, or for the reason for its absence. `number`
+    /// is the gate's position in its list.
     #[must_use]
     pub fn judge(&self, number: usize, response: Result<&Value, &str>) -> Option<Reading> {
         let gate = format!("prometheus gate {number}");

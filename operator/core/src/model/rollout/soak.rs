@@ -42,11 +42,12 @@ impl Reading {
     }
 }
 
-/// One host's test of one revision. The checks go on after it has passed, until the revision is stable.
+/// One host's test of one revision. The checks go on after it has passed, until the revision is
+/// stable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Soak {
-    /// The time between healthy checks since the last failure. An unready replica stops this clock and does not reset it, because
-    /// scaling would otherwise keep a soak from ending.
+    /// The time between healthy checks since the last failure. An unready replica stops this clock
+    /// and does not reset it, because scaling would otherwise keep a soak from ending.
     healthy: Duration,
     was_healthy: bool,
     /// The time with unready objects or a failing gate.

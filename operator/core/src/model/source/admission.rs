@@ -1,4 +1,5 @@
-//! The fence and the guard that a webhook adds to each new pod of a source. A change of the pod's template would not outlast an upgrade.
+//! The fence and the guard that a webhook adds to each new pod of a source. A change of the pod's
+//! template would not outlast an upgrade.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,7 +14,8 @@ use crate::{
     workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
 };
 
-/// Annotation on a pod: the terms of its fence. It lacks the image, so that an upgrade of Hanse restarts no pod.
+/// Annotation on a pod: the terms of its fence. It lacks the image, so that an upgrade of Hanse
+/// restarts no pod.
 const TERMS_ANNOTATION: &str = "hanse.dev/fence";
 
 /// The label of a pod in a dry run that tests the webhook, with the workload's id.
@@ -21,10 +23,12 @@ const TEST_LABEL: &str = "hanse.dev/fence-test";
 
 const TRIAL_PREFIX: &str = "hanse-fence-trial-";
 
-/// The fields of a container that the admission plugins `LimitRanger` and `AlwaysPullImages` fill, and then demand.
+/// The fields of a container that the admission plugins `LimitRanger` and `AlwaysPullImages` fill,
+/// and then demand.
 const FILLED_FIELDS: [&str; 2] = ["imagePullPolicy", "resources"];
 
-/// The fields of a pod that decide whether it is admitted, on which nodes it may run, and which addresses it reaches.
+/// The fields of a pod that decide whether it is admitted, on which nodes it may run, and which
+/// addresses it reaches.
 const TRIED_FIELDS: [&str; 13] = [
     "automountServiceAccountToken",
     "dnsConfig",
@@ -107,7 +111,8 @@ impl Admission {
         self
     }
 
-    /// Whether the webhook changes a new pod. Until `is_required`, it changes only the pods of [`Self::test_pod`].
+    /// Whether the webhook changes a new pod. Until `is_required`, it changes only the pods of
+    /// [`Self::test_pod`].
     #[must_use]
     pub fn applies_to(&self, pod: &Value, hold: &Hold, is_required: bool) -> bool {
         let tests_hold = pod["metadata"]["name"] == Hold::name(&self.workload);
@@ -115,8 +120,9 @@ impl Admission {
             || is_required && !tests_hold && hold.covers(pod)
     }
 
-    /// Gives a pod its additions. A second call renews the fences, because another webhook may have added a container of another user. The
-    /// fences keep the fields that the API server has filled in between.
+    /// Gives a pod its additions. A second call renews the fences, because another webhook may have
+    /// added a container of another user. The fences keep the fields that the API server has filled
+    /// in between.
     pub fn add_to(&self, pod: &mut Value) {
         let terms = self.terms(pod);
         let guard = self.guard_for(pod);
@@ -217,8 +223,9 @@ impl Admission {
         !pod["metadata"]["labels"][TEST_LABEL].is_null()
     }
 
-    /// A pod with the labels and the settings of `object`'s pods, and without their programs and volumes. Its only container starts once
-    /// its fence has a pass. It never becomes ready, so no Service sends it a request.
+    /// A pod with the labels and the settings of `object`'s pods, and without their programs and
+    /// volumes. Its only container starts once its fence has a pass. It never becomes ready, so no
+    /// Service sends it a request.
     #[doc(hidden)]
     #[must_use]
     pub fn trial_pod(&self, object: &Value) -> Option<Value> {
@@ -252,7 +259,8 @@ impl Admission {
         Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
     }
 
-    /// A pod as `object` would make it, for a dry run that the hold lets pass; `None` for an object without pods.
+    /// A pod as `object` would make it, for a dry run that the hold lets pass; `None` for an object
+    /// without pods.
     #[must_use]
     pub fn test_pod(&self, object: &Value) -> Option<Value> {
         let mut spec = object

@@ -1,17 +1,20 @@
 //! Decides when to wake a controller whose pods were denied.
 //!
-//! Each denial doubles the controller's backoff, up to 16 minutes. An open hold can still deny a pod, because the webhook may time out, or
-//! because another API server has not seen the hold open yet. So a controller is woken until it has its pods.
+//! Each denial doubles the controller's backoff, up to 16 minutes. An open hold can still deny a
+//! pod, because the webhook may time out, or because another API server has not seen the hold open
+//! yet. So a controller is woken until it has its pods.
 
 use serde_json::Value;
 
-/// A change of this annotation ends the backoff of a controller. Its value is a time in milliseconds since 1970.
+/// A change of this annotation ends the backoff of a controller. Its value is a time in
+/// milliseconds since 1970.
 pub const RELEASED_ANNOTATION: &str = "hanse.dev/released";
 
 /// The annotation itself starts a round, which must not write it again at once.
 const MIN_WAKE_INTERVAL_MS: u64 = 5_000;
 
-/// Whether the controller of `object` has failed to create a pod, or may have: the status of a `StatefulSet` shows no failure.
+/// Whether the controller of `object` has failed to create a pod, or may have: the status of a
+/// `StatefulSet` shows no failure.
 #[must_use]
 pub fn may_back_off(object: &Value) -> bool {
     let (spec, status) = (&object["spec"], &object["status"]);

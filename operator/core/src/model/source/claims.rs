@@ -1,4 +1,5 @@
-//! The claims that a source has had. A claim that a person has deleted is neither recreated nor used while it is empty, until the owner decides so.
+//! The claims that a source has had. A claim that a person has deleted is neither recreated nor
+//! used while it is empty, until the owner decides so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,8 @@ pub struct KnownClaims {
 }
 
 impl KnownClaims {
-    /// Compares the `copied` claims with the `live` claims. A follower takes any claim, because its mover fills that claim.
+    /// Compares the `copied` claims with the `live` claims. A follower takes any claim, because its
+    /// mover fills that claim.
     #[must_use]
     pub fn after(
         &self,
@@ -96,8 +98,8 @@ impl KnownClaims {
         self.scaled_away.iter()
     }
 
-    /// Whether a `StatefulSet` has made a claim again that its policy had deleted, and no other claim lacks its data. The movers then
-    /// need the consent to start with these volumes.
+    /// Whether a `StatefulSet` has made a claim again that its policy had deleted, and no other
+    /// claim lacks its data. The movers then need the consent to start with these volumes.
     #[must_use]
     pub fn needs_adoption(&self) -> bool {
         self.lost.is_empty()

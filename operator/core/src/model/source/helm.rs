@@ -1,4 +1,5 @@
-//! Helm's records of a release, and the guard that denies a Helm command whose hooks would run in another cluster than the application.
+//! Helm's records of a release, and the guard that denies a Helm command whose hooks would run in
+//! another cluster than the application.
 
 use serde_json::{Value, json};
 
@@ -35,8 +36,9 @@ impl Source {
         ))
     }
 
-    /// The guard in `member`, a cluster of the owner. Helm writes its record before its first hook, so a denial changes nothing.
-    /// A held source still takes a first install, because it could never get the application back without its objects.
+    /// The guard in `member`, a cluster of the owner. Helm writes its record before its first hook,
+    /// so a denial changes nothing. A held source still takes a first install, because it could
+    /// never get the application back without its objects.
     #[must_use]
     pub fn helm_guard(
         &self,
@@ -72,7 +74,8 @@ impl Source {
         }))
     }
 
-    /// `manifest` as the source's tool would have deployed it, so that this tool takes it for its own and a capture selects it.
+    /// `manifest` as the source's tool would have deployed it, so that this tool takes it for its
+    /// own and a capture selects it.
     #[must_use]
     pub fn deployed(&self, mut manifest: Value, namespace: &str) -> Value {
         use super::{

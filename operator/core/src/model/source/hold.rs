@@ -1,7 +1,8 @@
 //! The hold that keeps the pods of a `Single` from starting in its source.
 //!
-//! The chart's `ValidatingAdmissionPolicy` reads a `ConfigMap` in the application's namespace, and denies each new pod that this
-//! `ConfigMap` names. Scaling would conflict with Helm, and a sync would undo it.
+//! The chart's `ValidatingAdmissionPolicy` reads a `ConfigMap` in the application's namespace, and
+//! denies each new pod that this `ConfigMap` names. Scaling would conflict with Helm, and a sync
+//! would undo it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,8 @@ pub const HELD: &str = "Hanse holds this pod";
 /// The label of the `ConfigMap`, and of the pod with which a dry run tests the policy.
 pub const HOLD_LABEL: &str = "hanse.dev/hold";
 
-/// The label that the operator keeps on a namespace whose pods get fences. The webhook selects it, because `GitOps` may prune the
-/// administrator's label.
+/// The label that the operator keeps on a namespace whose pods get fences. The webhook selects it,
+/// because `GitOps` may prune the administrator's label.
 pub const FENCES_LABEL: &str = "hanse.dev/fences";
 
 /// The annotations of the hooks of Helm and of Argo CD. The chart's policy has the same list.
@@ -55,7 +56,8 @@ pub struct Hold {
     /// The custom objects that make Jobs or pods, each as `KIND/NAME`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     makers: BTreeSet<String>,
-    /// The release whose hooks are held, together with the hooks that name no release. If it is empty, all hooks are held.
+    /// The release whose hooks are held, together with the hooks that name no release. If it is
+    /// empty, all hooks are held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     release: Option<String>,
 }
@@ -103,7 +105,8 @@ impl Hold {
         }
     }
 
-    /// The same with the pods that no manifest describes: the pods of hooks, and of the custom objects that stay in the source.
+    /// The same with the pods that no manifest describes: the pods of hooks, and of the custom
+    /// objects that stay in the source.
     #[doc(hidden)]
     #[must_use]
     pub fn of_release(spec: &WorkloadSpec) -> Self {
@@ -127,7 +130,8 @@ impl Hold {
         hold
     }
 
-    /// Whether a Job or a pod is a hook of the release, or belongs to a custom object of the release. Only a closed hold stops it.
+    /// Whether a Job or a pod is a hook of the release, or belongs to a custom object of the
+    /// release. Only a closed hold stops it.
     #[doc(hidden)]
     #[must_use]
     pub fn covers_task(&self, object: &Value) -> bool {
@@ -197,7 +201,8 @@ impl Hold {
         map
     }
 
-    /// Whether a `CronJob` of the application has made the Job of this name, which ends with the scheduled minute.
+    /// Whether a `CronJob` of the application has made the Job of this name, which ends with the
+    /// scheduled minute.
     #[must_use]
     pub fn covers_job(&self, name: &str) -> bool {
         name.rsplit_once('-').is_some_and(|(cron_job, minute)| {
@@ -205,7 +210,8 @@ impl Hold {
         })
     }
 
-    /// The `ConfigMap` while the application may run. With `was_closed`, its controllers may still wait after a denied pod.
+    /// The `ConfigMap` while the application may run. With `was_closed`, its controllers may still
+    /// wait after a denied pod.
     #[must_use]
     pub fn open(key: &WorkloadKey, was_closed: bool) -> Value {
         json!({

@@ -8,7 +8,8 @@ use crate::{
     workload::{GroupKind, Source},
 };
 
-/// The kinds that belong to a namespace or to a moment, even if a selector matches their objects. A Job has done its work.
+/// The kinds that belong to a namespace or to a moment, even if a selector matches their objects. A
+/// Job has done its work.
 const INCIDENTAL: [(&str, &str); 9] = [
     ("", "Event"),
     ("", "LimitRange"),
@@ -38,7 +39,8 @@ pub fn stays_behind(object: &Value, namespace: &str) -> bool {
     )
 }
 
-/// Whether the other members need an object that a chart has rendered for `namespace`, and do not get it.
+/// Whether the other members need an object that a chart has rendered for `namespace`, and do not
+/// get it.
 #[must_use]
 pub fn stays_behind_beside(object: &Value, namespace: &str, is_kind_taken: bool) -> bool {
     let of = GroupKind::of(object);
@@ -51,7 +53,8 @@ pub fn stays_behind_beside(object: &Value, namespace: &str, is_kind_taken: bool)
 }
 
 impl Source {
-    /// The same for a live object that matches the label selector. The claim of a custom object reveals a database of any kind.
+    /// The same for a live object that matches the label selector. The claim of a custom object
+    /// reveals a database of any kind.
     #[must_use]
     pub fn leaves_behind(&self, object: &Value, namespace: &str) -> bool {
         if object["kind"] == "PersistentVolumeClaim" {

@@ -13,7 +13,8 @@ use crate::{
 /// Annotation on a manifest: the [`PodMaker`]s of its release, as a JSON list.
 pub(super) const POD_MAKERS_ANNOTATION: &str = "hanse.dev/pod-makers";
 
-/// Annotation on the manifest of a custom object: the Secrets that it owns in the source, with commas.
+/// Annotation on the manifest of a custom object: the Secrets that it owns in the source, with
+/// commas.
 pub(super) const MADE_SECRETS_ANNOTATION: &str = "hanse.dev/made-secrets";
 
 /// A pod template is at most this deep in the `spec` of a custom object.

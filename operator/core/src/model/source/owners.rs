@@ -1,4 +1,5 @@
-//! Follows owner references upwards, from pods and claims to the custom objects that have made them.
+//! Follows owner references upwards, from pods and claims to the custom objects that have made
+//! them.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,14 +10,16 @@ use crate::{
     workload::GroupKind,
 };
 
-/// The group and the kind of the objects by which a custom object also runs pods, beside [`super::OWNED_KINDS`].
+/// The group and the kind of the objects by which a custom object also runs pods, beside
+/// [`super::OWNED_KINDS`].
 pub const INDIRECT_KINDS: [(&str, &str); 3] = [
     ("apps", "ReplicaSet"),
     ("batch", "CronJob"),
     ("batch", "Job"),
 ];
 
-/// The lists of custom kinds in one search: enough for four operators with four levels of objects each, as Knative has them.
+/// The lists of custom kinds in one search: enough for four operators with four levels of objects
+/// each, as Knative has them.
 const MAX_LISTS: usize = 16;
 
 /// The custom objects that have made pods or claims.
@@ -29,7 +32,8 @@ pub struct Owners {
 }
 
 impl Owners {
-    /// Notes the custom owners of a listed object, and returns the references that are new. A custom object counts only if it is an owner.
+    /// Notes the custom owners of a listed object, and returns the references that are new. A
+    /// custom object counts only if it is an owner.
     pub fn note<'a>(&mut self, object: &'a Value) -> Vec<&'a Value> {
         if GroupKind::of(object).is_custom() && !self.uids.contains(text(object, "/metadata/uid")) {
             return Vec::new();

@@ -18,7 +18,8 @@ const OWN_LABELS: [&str; 4] = [
     "hanse.dev/workload-namespace",
 ];
 
-/// The fields of `spec` that an API server or a provider's webhook sets for its own cluster. They then have no manager.
+/// The fields of `spec` that an API server or a provider's webhook sets for its own cluster. They
+/// then have no manager.
 const DEFAULTED_FIELDS: [&str; 5] = [
     "ingressClassName",
     "ipFamilies",
@@ -27,7 +28,8 @@ const DEFAULTED_FIELDS: [&str; 5] = [
     "storageClassName",
 ];
 
-/// The prefixes of the annotations in which a provider's controllers keep the state of their load balancers.
+/// The prefixes of the annotations in which a provider's controllers keep the state of their load
+/// balancers.
 const STATUS_ANNOTATIONS: [&str; 8] = [
     "cloud.google.com/neg-status",
     "field.cattle.io/publicEndpoints",

@@ -1,4 +1,5 @@
-//! The cluster-scoped objects that an application needs in each member, and the names that a cluster has for its classes.
+//! The cluster-scoped objects that an application needs in each member, and the names that a
+//! cluster has for its classes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,10 +14,12 @@ use crate::{
     workload::{GroupKind, ManifestId, WorkloadSpec},
 };
 
-/// Annotation on a manifest: the cluster-scoped objects of its release, as `KIND.GROUP/NAME` with commas.
+/// Annotation on a manifest: the cluster-scoped objects of its release, as `KIND.GROUP/NAME` with
+/// commas.
 pub const REQUIRES_ANNOTATION: &str = "hanse.dev/requires";
 
-/// Annotation on a `StorageClass` or an `IngressClass`: the names of other clusters' classes that it replaces, with commas.
+/// Annotation on a `StorageClass` or an `IngressClass`: the names of other clusters' classes that
+/// it replaces, with commas.
 pub const ALIASES_ANNOTATION: &str = "hanse.dev/aliases";
 
 /// Each field that names a class, with the group and the kind of that class.
@@ -70,7 +73,8 @@ impl fmt::Display for Prerequisite {
 }
 
 impl WorkloadSpec {
-    /// The classes and the cluster roles that its manifests name, and the cluster-scoped objects of its release.
+    /// The classes and the cluster roles that its manifests name, and the cluster-scoped objects of
+    /// its release.
     #[must_use]
     pub fn prerequisites(&self) -> BTreeSet<Prerequisite> {
         let mut found = BTreeSet::new();
@@ -111,7 +115,8 @@ impl WorkloadSpec {
     }
 }
 
-/// The name that this cluster has for each class, by the class's kind and by its name in a manifest.
+/// The name that this cluster has for each class, by the class's kind and by its name in a
+/// manifest.
 #[derive(Debug, Default)]
 pub struct Classes(BTreeMap<(String, String), String>);
 

@@ -22,7 +22,8 @@ use crate::{
     workload::{GroupKind, Manifest, ManifestId, STOP_ANNOTATION, Source, references},
 };
 
-/// Annotation on a manifest: the object is no part of the release, so another workload of the same owner and namespace may bring it too.
+/// Annotation on a manifest: the object is no part of the release, so another workload of the same
+/// owner and namespace may bring it too.
 pub const SHARED_ANNOTATION: &str = "hanse.dev/shared";
 
 /// The group, the version and the kind of the objects that a source may have below level 5.
@@ -61,11 +62,13 @@ pub struct Selection {
     required: BTreeSet<ManifestId>,
     /// The `Cluster` that the data driver copies.
     database: Option<ManifestId>,
-    /// The names of the namespace's claims, if the claims that `StatefulSet`s have kept are to be copied.
+    /// The names of the namespace's claims, if the claims that `StatefulSet`s have kept are to be
+    /// copied.
     claims: BTreeSet<String>,
     /// The objects with a pod template that are left behind.
     pod_makers: Vec<PodMaker>,
-    /// The `imagePullSecrets` of the namespace's account `default`, which is not copied, because each namespace has its own.
+    /// The `imagePullSecrets` of the namespace's account `default`, which is not copied, because
+    /// each namespace has its own.
     default_pull_secrets: Vec<Value>,
 }
 
@@ -75,14 +78,16 @@ pub struct Selection {
 pub struct Capture {
     /// All objects but the Secrets.
     pub manifests: Vec<Value>,
-    /// The Secrets. The workload's object only names them, because more people may read a workload than a Secret.
+    /// The Secrets. The workload's object only names them, because more people may read a workload
+    /// than a Secret.
     pub secrets: Vec<Value>,
     /// The UID of each Secret, by its name.
     pub secret_uids: BTreeMap<String, String>,
 }
 
 impl Capture {
-    /// Whether its manifests equal `manifests`, except in the numbers of replicas. An autoscaler changes these at any time.
+    /// Whether its manifests equal `manifests`, except in the numbers of replicas. An autoscaler
+    /// changes these at any time.
     #[must_use]
     pub fn has_version_of(&self, manifests: &[Value]) -> bool {
         let version = |manifest: &Value| {
@@ -100,8 +105,9 @@ impl Capture {
             .eq(manifests.iter().map(version))
     }
 
-    /// The first Secret that was deleted and created again since the capture with the `earlier` UIDs. A chart that is installed again
-    /// generates new passwords, which do not open the copied data.
+    /// The first Secret that was deleted and created again since the capture with the `earlier`
+    /// UIDs. A chart that is installed again generates new passwords, which do not open the copied
+    /// data.
     #[must_use]
     pub fn recreated_secret(&self, earlier: &BTreeMap<String, String>) -> Option<&str> {
         let mut secrets = self.secret_uids.iter();
@@ -146,7 +152,8 @@ impl Source {
         labels.chain(of_helm).collect::<Vec<_>>().join(",")
     }
 
-    /// Whether a listed object is a part of the application, and was made by no controller, no hook and no workload.
+    /// Whether a listed object is a part of the application, and was made by no controller, no hook
+    /// and no workload.
     #[must_use]
     pub fn selects(&self, object: &Value) -> bool {
         let metadata = &object["metadata"];
@@ -197,7 +204,8 @@ fn default_account() -> ManifestId {
     core_id("ServiceAccount", "default".to_owned())
 }
 
-/// The pointer to the object's pod, if the API server gives that pod the pull Secrets of the account `default`.
+/// The pointer to the object's pod, if the API server gives that pod the pull Secrets of the
+/// account `default`.
 fn default_pod(object: &Value) -> Option<&'static str> {
     let pointer = GroupKind::of(object).pod_pointer()?;
     let pod = object.pointer(pointer)?;
@@ -236,7 +244,8 @@ impl Selection {
         self.required.insert(id_of(object));
     }
 
-    /// Leaves a `Cluster` of `CloudNativePG` to the data driver: the `Cluster` among the `captured` manifests, or else the first by name.
+    /// Leaves a `Cluster` of `CloudNativePG` to the data driver: the `Cluster` among the `captured`
+    /// manifests, or else the first by name.
     pub fn take_database(&mut self, captured: &[Value]) {
         let ids = self.objects.iter().map(id_of);
         let databases = ids.filter(|id| id.group_kind.is_database());
@@ -250,9 +259,10 @@ impl Selection {
         self.database.as_ref() == Some(&id_of(object))
     }
 
-    /// Takes out the custom objects that make pods or claims, and returns them: the `owners` of such objects, by UID, and each unknown
-    /// kind with a pod template. Hanse can neither stop their pods in a follower nor copy their claims. A `Pooler` of the database has no
-    /// data, and runs in each member beside that member's instances.
+    /// Takes out the custom objects that make pods or claims, and returns them: the `owners` of
+    /// such objects, by UID, and each unknown kind with a pod template. Hanse can neither stop
+    /// their pods in a follower nor copy their claims. A `Pooler` of the database has no data, and
+    /// runs in each member beside that member's instances.
     pub fn leave_owners_behind(&mut self, owners: &BTreeSet<String>) -> Vec<Value> {
         let is_left = |object: &mut Value| {
             let kind = GroupKind::of(object);
@@ -266,7 +276,8 @@ impl Selection {
                 })
         };
         let left: Vec<_> = self.objects.extract_if(.., is_left).collect();
-        // The pods of an object with claims of its own are a database, which the primary may call from another cluster.
+        // The pods of an object with claims of its own are a database, which the primary may call
+        // from another cluster.
         let has_data = |object: &&Value| object["spec"].to_string().contains("olumeClaimTemplate");
         let stateless = left.iter().filter(|object| !has_data(object));
         self.pod_makers.extend(stateless.filter_map(PodMaker::of));
@@ -286,7 +297,8 @@ impl Selection {
         &self.objects
     }
 
-    /// The ordinals beyond the replicas of a `StatefulSet` whose claims all exist and are meant to stay.
+    /// The ordinals beyond the replicas of a `StatefulSet` whose claims all exist and are meant to
+    /// stay.
     fn idle_ordinals(&self, set: &Value) -> Vec<u64> {
         let stems: Vec<_> = claim_stems(set).collect();
         if stems.is_empty()
@@ -316,7 +328,8 @@ impl Selection {
         claims
     }
 
-    /// The names of the Secrets that a custom object owns. The data driver has its own rules for the Secrets of the database.
+    /// The names of the Secrets that a custom object owns. The data driver has its own rules for
+    /// the Secrets of the database.
     fn made_secrets(&self, maker: &Value) -> Vec<&str> {
         let is_made = |secret: &&Value| {
             secret["kind"] == "Secret"
@@ -336,7 +349,8 @@ impl Selection {
             .any(|object| GroupKind::of(object).is_custom())
     }
 
-    /// The objects of the core group that its objects name, such as a Secret outside the release, or the claims of a `StatefulSet`.
+    /// The objects of the core group that its objects name, such as a Secret outside the release,
+    /// or the claims of a `StatefulSet`.
     #[must_use]
     pub fn missing(&self) -> BTreeSet<ManifestId> {
         let mut named = BTreeSet::new();
@@ -367,7 +381,8 @@ impl Selection {
         named
     }
 
-    /// The objects to pass to [`Self::add_named`]: the missing objects, and the account `default` if a pod gets its pull Secrets.
+    /// The objects to pass to [`Self::add_named`]: the missing objects, and the account `default`
+    /// if a pod gets its pull Secrets.
     #[doc(hidden)]
     #[must_use]
     pub fn wanted(&self) -> BTreeSet<ManifestId> {
@@ -473,7 +488,8 @@ impl Selection {
         self.capture_of(manifests)
     }
 
-    /// The claims of a `StatefulSet` that were expanded, each with its size. Its templates cannot change.
+    /// The claims of a `StatefulSet` that were expanded, each with its size. Its templates cannot
+    /// change.
     fn grown_claims(&self, set: &Value) -> BTreeMap<String, String> {
         const SIZE: &str = "/spec/resources/requests/storage";
         let mut sizes = BTreeMap::new();
@@ -505,7 +521,8 @@ impl Selection {
         objects
     }
 
-    /// The manifests for a workload below level 5. In other members, such a `Single` runs one replica of each object.
+    /// The manifests for a workload below level 5. In other members, such a `Single` runs one
+    /// replica of each object.
     pub fn capture(&self, is_single: bool) -> Result<Capture, String> {
         let mut objects = self.captured_objects();
         objects.retain(|object| !is_single || object["kind"] != "HorizontalPodAutoscaler");
@@ -574,7 +591,8 @@ fn core_id(kind: &str, name: String) -> ManifestId {
     }
 }
 
-/// The name of each claim that the pods of a `StatefulSet` mount, with its template. No workload has the claims of more than 64 pods.
+/// The name of each claim that the pods of a `StatefulSet` mount, with its template. No workload
+/// has the claims of more than 64 pods.
 pub(super) fn claims_of_set(set: &Value) -> impl Iterator<Item = (String, &Value)> {
     let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
     let ordinals = set["spec"]["replicas"].as_u64().unwrap_or(1).clamp(1, 64);

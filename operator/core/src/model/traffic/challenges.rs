@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::workload::MAX_ROUTES;
 
-/// The annotation of a route's target that stores the challenges which an ACME client has presented in this host.
+/// The annotation of a route's target that stores the challenges which an ACME client has presented
+/// in this host.
 pub const CHALLENGES_ANNOTATION: &str = "hanse.dev/acme-challenges";
 
 /// The length of a SHA-256 hash in base64 without padding.
@@ -15,7 +16,8 @@ const VALUE_BYTES: usize = 43;
 /// A name and its wildcard are validated at the same record.
 const MAX_VALUES: usize = 2;
 
-/// An order takes a few minutes. Without an end, the values of all hosts would outgrow the answer that a certificate authority accepts.
+/// An order takes a few minutes. Without an end, the values of all hosts would outgrow the answer
+/// that a certificate authority accepts.
 const LIFETIME_MS: u64 = 30 * 60 * 1_000;
 
 /// The TXT values of `_acme-challenge.NAME`, by `NAME`.

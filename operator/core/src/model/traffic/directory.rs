@@ -26,7 +26,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The addresses of one family for one query. `random` picks the host for `Weighted`, and rotates the addresses.
+    /// The addresses of one family for one query. `random` picks the host for `Weighted`, and
+    /// rotates the addresses.
     #[must_use]
     pub fn addresses(&self, is_ipv6: bool, random: usize) -> Vec<IpAddr> {
         let is_asked = |address: &IpAddr| address.is_ipv6() == is_ipv6;
@@ -81,7 +82,8 @@ pub enum Listing<'a> {
 /// The entries by name. A clone costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Directory {
-    /// Keys are spelt backwards, so that the names below a name are adjacent. Claims to a name are ordered by the age of their workloads.
+    /// Keys are spelt backwards, so that the names below a name are adjacent. Claims to a name are
+    /// ordered by the age of their workloads.
     names: OrdMap<String, Claims>,
 }
 
@@ -142,15 +144,17 @@ impl Directory {
             .map_or(Listing::Missing, Listing::Host)
     }
 
-    /// The workload whose hosts may answer the ACME challenges for `name`: the workload with that name, or else with its wildcard.
+    /// The workload whose hosts may answer the ACME challenges for `name`: the workload with that
+    /// name, or else with its wildcard.
     #[must_use]
     pub fn workload_for_challenges(&self, name: &str) -> Option<&WorkloadKey> {
         self.workload_with(name)
             .or_else(|| self.workload_with(&format!("*.{name}")))
     }
 
-    /// Whether a certificate for `*.NAME` could cover names of other workloads, although the workload with `name` has not asked for that
-    /// wildcard. A DNS-01 challenge does not tell a name from its wildcard.
+    /// Whether a certificate for `*.NAME` could cover names of other workloads, although the
+    /// workload with `name` has not asked for that wildcard. A DNS-01 challenge does not tell a
+    /// name from its wildcard.
     #[must_use]
     pub fn forbids_wildcard_certificate(&self, name: &str) -> bool {
         let workload = self.workload_with(name);

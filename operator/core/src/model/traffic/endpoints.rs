@@ -35,7 +35,8 @@ pub struct SignedEndpoints {
     /// The host's key.
     pub key: PublicKey,
     signature: Signature,
-    /// These have their own signature, because a leader or a name server of an earlier release drops the field.
+    /// These have their own signature, because a leader or a name server of an earlier release
+    /// drops the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     challenges: Option<Box<(Challenges, Signature)>>,
 }
@@ -124,8 +125,9 @@ fn message(
 /// The most addresses and names that are read from one object.
 const MAX_LISTED: usize = 64;
 
-/// The IP addresses and DNS names at which clients reach a Service, Ingress or Gateway. As for external-dns, `externalIPs` replace the
-/// addresses of a load balancer. Private addresses come last.
+/// The IP addresses and DNS names at which clients reach a Service, Ingress or Gateway. As for
+/// external-dns, `externalIPs` replace the addresses of a load balancer. Private addresses come
+/// last.
 #[must_use]
 pub fn external_addresses(object: &Value) -> Vec<&str> {
     let items = |pointer| {
@@ -149,7 +151,8 @@ pub fn external_addresses(object: &Value) -> Vec<&str> {
     texts
 }
 
-/// Whether `address` is for one site or one machine. Unlike for [`is_public`], the ranges for documentation count as public.
+/// Whether `address` is for one site or one machine. Unlike for [`is_public`], the ranges for
+/// documentation count as public.
 pub(super) fn is_private(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => {
@@ -164,8 +167,8 @@ pub(super) fn is_private(address: IpAddr) -> bool {
     }
 }
 
-/// The addresses that a host publishes for one name: no private address beside a public address, and at most [`MAX_ADDRESSES`], of which
-/// each family gets its half.
+/// The addresses that a host publishes for one name: no private address beside a public address,
+/// and at most [`MAX_ADDRESSES`], of which each family gets its half.
 #[must_use]
 pub fn published(mut addresses: BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
     if addresses.iter().any(|address| !is_private(*address)) {
@@ -177,7 +180,8 @@ pub fn published(mut addresses: BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
     ipv4.into_iter().chain(ipv6).collect()
 }
 
-/// Whether `address` is a unicast address of the internet. IPv6 ranges that embed an IPv4 address are not.
+/// Whether `address` is a unicast address of the internet. IPv6 ranges that embed an IPv4 address
+/// are not.
 #[must_use]
 pub fn is_public(address: IpAddr) -> bool {
     match address {

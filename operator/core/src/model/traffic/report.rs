@@ -47,7 +47,8 @@ impl NameReport {
 }
 
 impl Routed {
-    /// Whether external-dns has read a record for `route` that has no address but those of the present answer. It runs in one member only.
+    /// Whether external-dns has read a record for `route` that has no address but those of the
+    /// present answer. It runs in one member only.
     pub(crate) fn is_published(&self, route: &Route, reports: &NameReports) -> bool {
         reports.values().any(|report| {
             let failed = report.failed.get(&route.host);
@@ -62,7 +63,8 @@ impl Routed {
     }
 }
 
-/// Whether only external-dns serves `name`, by the zones of all members. No member can make others wait for a name that a name server answers.
+/// Whether only external-dns serves `name`, by the zones of all members. No member can make others
+/// wait for a name that a name server answers.
 pub(crate) fn is_external<'a>(
     zones: impl Iterator<Item = &'a Zones>,
     owner: &OwnerName,

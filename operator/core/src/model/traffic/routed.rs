@@ -14,7 +14,8 @@ use crate::{
     workload::{Route, RoutePolicy, WorkloadSpec},
 };
 
-/// The part of a specification that name servers get. They may belong to another owner, so they get no manifest; most voters certify it.
+/// The part of a specification that name servers get. They may belong to another owner, so they get
+/// no manifest; most voters certify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
@@ -73,7 +74,8 @@ pub struct Backend {
 pub struct Routed {
     /// Its names.
     pub claim: Claim,
-    /// Its hosts. A standby is listed only while it has an ACME challenge, as [`Presence::Replaced`].
+    /// Its hosts. A standby is listed only while it has an ACME challenge, as
+    /// [`Presence::Replaced`].
     pub hosts: BTreeMap<MemberName, Backend>,
 }
 
@@ -103,8 +105,9 @@ impl Routed {
         all
     }
 
-    /// The hosts for the answers to `route`, the preferred host first. Without a healthy host these are the next best, because an empty
-    /// answer is sure to fail. A host with only private addresses is left out beside a host with a public address.
+    /// The hosts for the answers to `route`, the preferred host first. Without a healthy host these
+    /// are the next best, because an empty answer is sure to fail. A host with only private
+    /// addresses is left out beside a host with a public address.
     #[must_use]
     pub fn choose(
         &self,

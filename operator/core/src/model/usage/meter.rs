@@ -1,4 +1,5 @@
-//! A host's meter: the requests of its guests' pods and the sizes of their claims, times their lifetimes.
+//! A host's meter: the requests of its guests' pods and the sizes of their claims, times their
+//! lifetimes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +9,8 @@ use serde_json::{Value, json};
 use super::{Amounts, Month, STORAGE, Team, Totals, accrue, add, rate_of};
 use crate::capacity::{PodDemand, Resources};
 
-/// The running totals of a host. Its encoding lacks the pods and claims, which the next process lists again. All times are milliseconds
-/// since 1970.
+/// The running totals of a host. Its encoding lacks the pods and claims, which the next process
+/// lists again. All times are milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Meter {
@@ -53,7 +54,8 @@ impl Meter {
         true
     }
 
-    /// Stops counting for the guests that are not `present`, and have no pod or claim left. Returns whether there was such a guest.
+    /// Stops counting for the guests that are not `present`, and have no pod or claim left. Returns
+    /// whether there was such a guest.
     pub fn close_others(&mut self, present: &BTreeSet<Team>) -> bool {
         let items = self.pods.values().chain(self.claims.values());
         let busy: BTreeSet<_> = items.map(|item| &item.team).chain(present).collect();
@@ -67,7 +69,8 @@ impl Meter {
         self.guests.keys()
     }
 
-    /// Counts a pod with this `spec` once it has a node. A new pod counts from `since_ms`, but for no time that is counted already.
+    /// Counts a pod with this `spec` once it has a node. A new pod counts from `since_ms`, but for
+    /// no time that is counted already.
     pub fn set_pod(&mut self, uid: &str, namespace: &str, spec: &Value, since_ms: u64) {
         if !self.guests.contains_key(namespace) || !spec["nodeName"].is_string() {
             return;
@@ -87,7 +90,8 @@ impl Meter {
         }
     }
 
-    /// Forgets the pods that a new list lacks. The time of their end is unknown, so they count no further.
+    /// Forgets the pods that a new list lacks. The time of their end is unknown, so they count no
+    /// further.
     pub fn keep_pods(&mut self, listed: &BTreeSet<String>) {
         self.pods.retain(|uid, _| listed.contains(uid));
     }

@@ -1,4 +1,5 @@
-//! Affinity between workloads: the workloads beside which a workload must run, and the workloads that it must avoid.
+//! Affinity between workloads: the workloads beside which a workload must run, and the workloads
+//! that it must avoid.
 
 use super::{PlacementRules, SpecError, items::check_items};
 use crate::id::ObjectName;

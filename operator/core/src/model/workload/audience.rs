@@ -1,4 +1,5 @@
-//! The tenant's consent: the owners that may host a workload, and the members that may open its Secrets.
+//! The tenant's consent: the owners that may host a workload, and the members that may open its
+//! Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +35,8 @@ impl HostOwners {
                 .is_some_and(|names| names.contains(host.as_str()))
     }
 
-    /// The owners that both these and `main` allow. An owner that one list names and the other list allows by `*` stays named.
+    /// The owners that both these and `main` allow. An owner that one list names and the other list
+    /// allows by `*` stays named.
     pub(super) fn within(&self, main: &Self) -> Self {
         match (self.only(), main.only()) {
             (_, None) => self.clone(),

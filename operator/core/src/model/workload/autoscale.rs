@@ -1,4 +1,5 @@
-//! Autoscalers among the objects of a workload: their limits are divided over the hosts like replicas.
+//! Autoscalers among the objects of a workload: their limits are divided over the hosts like
+//! replicas.
 
 use super::{GroupKind, Manifest, ManifestId, SpecError, WorkloadSpec};
 use crate::json::Json;
@@ -6,7 +7,8 @@ use crate::json::Json;
 /// The default of `maxReplicaCount` in KEDA.
 const KEDA_MAX: u32 = 100;
 
-/// A `HorizontalPodAutoscaler` or a `ScaledObject` of KEDA, and the object of the same workload that it scales.
+/// A `HorizontalPodAutoscaler` or a `ScaledObject` of KEDA, and the object of the same workload
+/// that it scales.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Autoscaler {
     /// The autoscaler.

@@ -1,7 +1,9 @@
-//! A chart that is too large for one workload, or spans namespaces: a main workload and its companions.
+//! A chart that is too large for one workload, or spans namespaces: a main workload and its
+//! companions.
 //!
-//! A companion runs where the main workload does, and is deleted with it. The main workload and the companion name each other, so the author of the main workload
-//! gains no rights in the namespace of a companion.
+//! A companion runs where the main workload does, and is deleted with it. The main workload and the
+//! companion name each other, so the author of the main workload gains no rights in the namespace
+//! of a companion.
 
 use serde::{Deserialize, Serialize};
 
@@ -77,8 +79,8 @@ impl Bundle {
 }
 
 impl PlacementRules {
-    /// These rules of a companion, narrowed to the owners, the domicile and the required labels of its main workload. The error says why
-    /// the two cannot be combined.
+    /// These rules of a companion, narrowed to the owners, the domicile and the required labels of
+    /// its main workload. The error says why the two cannot be combined.
     pub fn within(&self, main: &Self) -> Result<Self, String> {
         let mut rules = self.clone();
         rules.owners = self.owners.within(&main.owners);

@@ -13,7 +13,8 @@ use crate::{
 };
 
 impl WorkloadSpec {
-    /// The checks of [`WorkloadSpec::new`], for a specification that arrived as bytes: every replica repeats them.
+    /// The checks of [`WorkloadSpec::new`], for a specification that arrived as bytes: every
+    /// replica repeats them.
     pub fn check(&self, namespace: &Namespace) -> Result<(), SpecError> {
         self.check_source()?;
         if !(1..=MAX_MANIFESTS).contains(&self.manifests.len()) {
@@ -37,7 +38,8 @@ impl WorkloadSpec {
         self.check_size()
     }
 
-    /// Further checks by the author's operator. The ledger omits them, so that builds without these rules apply a workload alike.
+    /// Further checks by the author's operator. The ledger omits them, so that builds without these
+    /// rules apply a workload alike.
     pub fn check_as_author(&self) -> Result<(), SpecError> {
         self.check_expression()?;
         self.check_routes()?;
@@ -86,7 +88,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// An object that cannot be stopped cannot be promised to run only once. `as_level_2` exempts the kinds that level 2 took for built in.
+    /// An object that cannot be stopped cannot be promised to run only once. `as_level_2` exempts
+    /// the kinds that level 2 took for built in.
     fn check_stops(&self, as_level_2: bool) -> Result<(), SpecError> {
         let standby = self.failover.standby;
         if standby > MAX_STANDBYS {

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::{GroupKind, Manifest, SERVER_SET, SpecError, size::check_names};
 use crate::{id::Namespace, json::Json};
 
-/// Fields that only a cluster sets, in an object that was exported from one: every other cluster would refuse it, or could not run it.
+/// Fields that only a cluster sets, in an object that was exported from one: every other cluster
+/// would refuse it, or could not run it.
 pub(super) fn check_exported(manifest: &Manifest) -> Result<(), SpecError> {
     let GroupKind { group, kind } = manifest.group_kind();
     let of = |pointer: &str| manifest.object().pointer(pointer);

@@ -70,7 +70,8 @@ impl Schedule {
     }
 }
 
-/// Writes `*/2` as a range. To a `CronJob` it is a restriction, so that a match of the other day field is enough.
+/// Writes `*/2` as a range. To a `CronJob` it is a restriction, so that a match of the other day
+/// field is enough.
 fn without_star(field: &str, range: &str) -> String {
     match field.strip_prefix("*/") {
         Some(step) if step != "1" => format!("{range}/{step}"),

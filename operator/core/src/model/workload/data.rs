@@ -9,7 +9,8 @@ use crate::id::{Epoch, MemberName};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The default `maxLoss` of a stream, and the part of the default for volumes that is not intervals.
+/// The default `maxLoss` of a stream, and the part of the default for volumes that is not
+/// intervals.
 const DEFAULT_MAX_LOSS: Duration = Duration::from_secs(30);
 
 /// A copy ages by this much while the loss of its primary is being noticed.
@@ -126,7 +127,8 @@ impl DataRules {
         parsed(self.interval.as_deref()).unwrap_or(DEFAULT_INTERVAL)
     }
 
-    /// Whether movers copy the claims. Beside a database, they do so if the rules have an `interval`.
+    /// Whether movers copy the claims. Beside a database, they do so if the rules have an
+    /// `interval`.
     #[must_use]
     pub fn copies_volumes(&self) -> bool {
         self.driver == DataDriver::Volumes || self.interval.is_some()
@@ -148,7 +150,8 @@ impl DataRules {
         parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * self.interval())
     }
 
-    /// Gives `failover` the settings without which these rules cannot hold: a follower, and a fence for a database or a pause.
+    /// Gives `failover` the settings without which these rules cannot hold: a follower, and a fence
+    /// for a database or a pause.
     pub fn complete(&self, failover: &mut Failover) {
         failover.standby = failover.standby.max(1);
         if self.driver == DataDriver::CloudNativePG || self.consistency == Consistency::Paused {
@@ -162,7 +165,8 @@ impl DataRules {
         self.commit == Commit::Quorum
     }
 
-    /// Whether a diverged copy follows again without a command. With a quorum it has to, because commits need a follower.
+    /// Whether a diverged copy follows again without a command. With a quorum it has to, because
+    /// commits need a follower.
     #[must_use]
     pub fn rejoins(&self) -> bool {
         self.rejoin

@@ -1,8 +1,9 @@
 //! Divides a workload's `PodDisruptionBudget`s among members, like the replicas that they protect.
 //!
-//! A budget covers all replicas, and each member has its own budget for its own replicas. The allowed disruptions are divided in
-//! proportion. If any disruption is allowed, every member gets at least one, so that its nodes can be drained. Members do not coordinate,
-//! so several may have a disruption at once.
+//! A budget covers all replicas, and each member has its own budget for its own replicas. The
+//! allowed disruptions are divided in proportion. If any disruption is allowed, every member gets
+//! at least one, so that its nodes can be drained. Members do not coordinate, so several may have a
+//! disruption at once.
 
 use std::collections::BTreeMap;
 
@@ -45,8 +46,9 @@ const MIN_AVAILABLE: &str = "minAvailable";
 const MAX_UNAVAILABLE: &str = "maxUnavailable";
 
 impl WorkloadSpec {
-    /// The `spec` field and the number of a disruption budget in a member that runs `share`. `None` leaves it as written: it protects
-    /// nothing of the workload, nothing is divided, or it is a percentage that suits an autoscaler or Kubernetes' own rounding.
+    /// The `spec` field and the number of a disruption budget in a member that runs `share`. `None`
+    /// leaves it as written: it protects nothing of the workload, nothing is divided, or it is a
+    /// percentage that suits an autoscaler or Kubernetes' own rounding.
     #[must_use]
     pub fn disruptions_here(
         &self,

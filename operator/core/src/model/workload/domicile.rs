@@ -10,7 +10,8 @@ use crate::{
 const JURISDICTION: &str = "hanse.dev/jurisdiction";
 
 impl PlacementRules {
-    /// Rules that no member can meet are a mistake. The table of jurisdictions grows with releases, so only the author's operator looks.
+    /// Rules that no member can meet are a mistake. The table of jurisdictions grows with releases,
+    /// so only the author's operator looks.
     pub(super) fn check_domicile(&self) -> Result<(), SpecError> {
         if self.domicile.len() > MAX_DOMICILE {
             return Err(SpecError::LongDomicile(self.domicile.len()));

@@ -1,10 +1,11 @@
 //! The edition of a specification: whether the rules of level 3, 4, 5 or 6 apply to it.
 //!
-//! The rules of level 3 tie replicas to their Services, divide KEDA's limits, give external resources to one host and skip hooks. The
-//! rules of level 4 are about jobs. By the rules of level 5, a `Single` has any number of pods, each set of its volumes has a mover, and
-//! a source may have fences. Level 6 also copies the idle claims of a `StatefulSet`.
-//! A specification gets an edition with its first edit at that level, and only if a rule concerns it, so
-//! older operators can still host all other workloads.
+//! The rules of level 3 tie replicas to their Services, divide KEDA's limits, give external
+//! resources to one host and skip hooks. The rules of level 4 are about jobs. By the rules of level
+//! 5, a `Single` has any number of pods, each set of its volumes has a mover, and a source may have
+//! fences. Level 6 also copies the idle claims of a `StatefulSet`. A specification gets an edition
+//! with its first edit at that level, and only if a rule concerns it, so older operators can still
+//! host all other workloads.
 
 use std::borrow::Cow;
 
@@ -39,7 +40,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// Copied volumes keep their movers, unless an edit needs other movers: a change restarts the pods, and copies all files again.
+    /// Copied volumes keep their movers, unless an edit needs other movers: a change restarts the
+    /// pods, and copies all files again.
     fn gets_whole_edition(&self, stored: Option<&Self>, level: Level) -> bool {
         let is_capped = |stored: &Self| !stored.is_whole() && stored.has_several_pods();
         if stored.is_some_and(is_capped) {
@@ -72,7 +74,8 @@ impl WorkloadSpec {
             || self.has_database() && self.copies_volumes()
     }
 
-    /// Whether it is a `Single` that asks for several replicas of an object. Earlier editions accept the limits of KEDA, and ignore them.
+    /// Whether it is a `Single` that asks for several replicas of an object. Earlier editions
+    /// accept the limits of KEDA, and ignore them.
     fn has_several_pods(&self) -> bool {
         let has_several = |manifest: &Manifest| {
             let autoscaler = self.autoscaler_of(&manifest.id());
@@ -114,7 +117,8 @@ impl WorkloadSpec {
         self.manifests.iter().any(is_affected) || !self.local_services().is_empty()
     }
 
-    /// [`check_edition`](Self::check_edition), but of several faults it names the fault that level 2 finds first.
+    /// [`check_edition`](Self::check_edition), but of several faults it names the fault that level
+    /// 2 finds first.
     pub(crate) fn check_edition_in_order(&self, namespace: &Namespace) -> Result<(), String> {
         let Err(reason) = self.check_edition() else {
             return Ok(());
@@ -131,8 +135,8 @@ impl WorkloadSpec {
         Err(reason)
     }
 
-    /// Refuses a specification that needs an edition and has none. The message is stored in the ledger, so it is worded as by
-    /// level 2.
+    /// Refuses a specification that needs an edition and has none. The message is stored in the
+    /// ledger, so it is worded as by level 2.
     pub(crate) fn check_edition(&self) -> Result<(), String> {
         if self.has_edition() {
             return Ok(());

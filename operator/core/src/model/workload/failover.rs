@@ -1,4 +1,5 @@
-//! `spec.failover`: the times after which a share of a workload leaves a member, and after which it moves back.
+//! `spec.failover`: the times after which a share of a workload leaves a member, and after which it
+//! moves back.
 
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ const UNHEALTHY_AFTER: Duration = Duration::from_mins(1);
 /// The same for a job. A node with GPUs takes minutes to join a cluster.
 const JOB_UNHEALTHY_AFTER: Duration = Duration::from_mins(10);
 
-/// How long a member that is back must be well before it gets its part again, unless the workload says: long enough that a link
-/// or a machine that fails again does so before.
+/// How long a member that is back must be well before it gets its part again, unless the workload
+/// says: long enough that a link or a machine that fails again does so before.
 pub(crate) const FAILBACK_AFTER: Duration = Duration::from_mins(10);
 
 /// The fields by which a pod gets a volume that outlives it, in whatever they are nested.
@@ -35,10 +36,12 @@ pub struct Failover {
     /// Whether other members surge for a silent member before its lease ends.
     #[serde(skip_serializing_if = "is_default")]
     pub surge: SurgeWhen,
-    /// How long replicas stay with a member that does not keep them ready, in seconds; 0 is for ever.
+    /// How long replicas stay with a member that does not keep them ready, in seconds; 0 is for
+    /// ever.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unhealthy_after_seconds: Option<u32>,
-    /// How long a member that is back must be well before it gets its part again, in seconds; 0 is never.
+    /// How long a member that is back must be well before it gets its part again, in seconds; 0 is
+    /// never.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failback_after_seconds: Option<u32>,
     /// The component that stops a `Single` copy when its member's lease ends.
@@ -117,8 +120,9 @@ impl WorkloadSpec {
 
     /// How long replicas stay with a member that does not keep them ready; `None` is for ever.
     ///
-    /// The default is a minute for a divided workload without claims, and never otherwise: the stop of a `Single` on a dead node cannot be
-    /// confirmed, and data in a volume does not move. A job has ten minutes, unless it would leave its claims behind.
+    /// The default is a minute for a divided workload without claims, and never otherwise: the stop
+    /// of a `Single` on a dead node cannot be confirmed, and data in a volume does not move. A job
+    /// has ten minutes, unless it would leave its claims behind.
     #[must_use]
     pub fn unhealthy_after(&self) -> Option<Duration> {
         match self.failover.unhealthy_after_seconds {
@@ -129,8 +133,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// How long a returned member must be healthy before its failback; `None` is never. A workload that may not surge has no automatic
-    /// failback.
+    /// How long a returned member must be healthy before its failback; `None` is never. A workload
+    /// that may not surge has no automatic failback.
     #[must_use]
     pub fn failback_after(&self) -> Option<Duration> {
         let named = self.failover.failback_after_seconds;

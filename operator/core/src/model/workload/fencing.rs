@@ -11,7 +11,8 @@ use crate::id::{PublicKey, WorkloadKey};
 /// The name of the container in a pod.
 const CONTAINER: &str = "hanse-fence";
 
-/// The variable in which a fence gets the UID of its pod. A fence without it is of a release that takes no extension.
+/// The variable in which a fence gets the UID of its pod. A fence without it is of a release that
+/// takes no extension.
 pub const FENCE_POD_VARIABLE: &str = "HANSE_FENCE_POD";
 
 const ROOT: u64 = 0;
@@ -140,7 +141,8 @@ impl Manifest {
     }
 }
 
-/// Gives the specification of a pod a fence for each of its users, whose processes get `grace` seconds to end.
+/// Gives the specification of a pod a fence for each of its users, whose processes get `grace`
+/// seconds to end.
 pub(crate) fn add_fences(
     pod: &mut Map<String, Value>,
     fence: &FenceImage,
@@ -221,8 +223,8 @@ pub(crate) fn fence_container(
     })
 }
 
-/// The strategic merge patch that takes the fence off the pods that `object` describes; `None` if they have none. Pods of an object that
-/// stays without its workload would be ended by it.
+/// The strategic merge patch that takes the fence off the pods that `object` describes; `None` if
+/// they have none. Pods of an object that stays without its workload would be ended by it.
 #[must_use]
 pub fn without_fence(object: &Value) -> Option<Value> {
     let pointer = GroupKind::of(object).pod_pointer()?;
@@ -242,10 +244,12 @@ pub fn without_fence(object: &Value) -> Option<Value> {
     )
 }
 
-/// `wanted` with the fences that the pods of `live` have; `None` if these are up to date or must not be kept.
+/// `wanted` with the fences that the pods of `live` have; `None` if these are up to date or must
+/// not be kept.
 ///
-/// The fences name the operator's image, so without this every operator upgrade would restart the application. A fence is not kept if no
-/// pod is ready, if it names other operators or another workload, or if a manager other than `manager` has edited it.
+/// The fences name the operator's image, so without this every operator upgrade would restart the
+/// application. A fence is not kept if no pod is ready, if it names other operators or another
+/// workload, or if a manager other than `manager` has edited it.
 #[must_use]
 pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Option<Value> {
     let pointer = GroupKind::of(wanted).pod_pointer()?;
@@ -280,7 +284,8 @@ pub fn has_same_pods(one: &Value, other: &Value) -> bool {
     one.pointer(template) == other.pointer(template)
 }
 
-/// Whether a new fence would do harm. Where no pod is ready, the old fence may be the cause. The pods of a Job cannot change.
+/// Whether a new fence would do harm. Where no pod is ready, the old fence may be the cause. The
+/// pods of a Job cannot change.
 pub(crate) fn has_pods_to_spare(live: &Value) -> bool {
     let status = &live["status"];
     let ready = status["readyReplicas"]
@@ -359,8 +364,9 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// The users that each need a fence: a process may signal the processes of its own user. Root alone, if a container runs as root or its
-/// image decides. Init containers count: some run as long as the others, and a migration must end too.
+/// The users that each need a fence: a process may signal the processes of its own user. Root
+/// alone, if a container runs as root or its image decides. Init containers count: some run as long
+/// as the others, and a migration must end too.
 pub(crate) fn fence_users(pod: &Map<String, Value>) -> BTreeSet<u64> {
     let of_pod = pod
         .get("securityContext")

@@ -1,10 +1,12 @@
-//! Finds the manifests that count on being process 1. In a pod with a fence, process 1 is the sandbox.
+//! Finds the manifests that count on being process 1. In a pod with a fence, process 1 is the
+//! sandbox.
 
 use super::{Manifest, WorkloadSpec};
 use crate::json::Json;
 
 impl WorkloadSpec {
-    /// A warning for each object that uses the files of process 1, signals that process, or starts an init that must be that process.
+    /// A warning for each object that uses the files of process 1, signals that process, or starts
+    /// an init that must be that process.
     #[doc(hidden)]
     #[must_use]
     pub fn first_process_warnings(&self) -> Vec<String> {

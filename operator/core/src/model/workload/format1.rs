@@ -1,4 +1,5 @@
-//! Workloads that format 1 accepted and today's rules refuse. They keep running; their author has to mend them with the next edit.
+//! Workloads that format 1 accepted and today's rules refuse. They keep running; their author has
+//! to mend them with the next edit.
 
 use super::{SpecError, WorkloadSpec, check_manifest::check_manifest};
 use crate::id::Namespace;
@@ -7,8 +8,9 @@ use crate::id::Namespace;
 const PLACEMENT_FIELDS: [&str; 4] = ["mode", "replicas", "matchLabels", "domicile"];
 
 impl WorkloadSpec {
-    /// [`check`](Self::check) for a host. A specification that format 1 could have written is exempt from the newer rules about counts,
-    /// stops and exported fields: they protect its author. The host sets the namespace and drops server-set metadata in any case.
+    /// [`check`](Self::check) for a host. A specification that format 1 could have written is
+    /// exempt from the newer rules about counts, stops and exported fields: they protect its
+    /// author. The host sets the namespace and drops server-set metadata in any case.
     pub fn check_as_host(&self, namespace: &Namespace) -> Result<(), SpecError> {
         match self.check(namespace) {
             Err(error) if is_newer_rule(&error) && self.has_only_fields_of_format_1() => {

@@ -14,7 +14,8 @@ pub const GATEWAY_LABEL: &str = "hanse.dev/gateway";
 /// The most ports of a forwarded Service. Each takes a port of the gateway pods.
 const MAX_PORTS: usize = 16;
 
-/// The most bytes of a forwarded Service's selector and ports, as JSON. A table must fit a `ConfigMap`.
+/// The most bytes of a forwarded Service's selector and ports, as JSON. A table must fit a
+/// `ConfigMap`.
 const MAX_SHAPE_BYTES: usize = 2_048;
 
 /// A longer `appProtocol` is left out.
@@ -42,7 +43,8 @@ pub struct ServicePort {
     /// The number or name of the pods' port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_port: Option<Json>,
-    /// The hint for proxies, such as `kubernetes.io/h2c`. Voters do not certify it, because earlier releases drop it.
+    /// The hint for proxies, such as `kubernetes.io/h2c`. Voters do not certify it, because earlier
+    /// releases drop it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_protocol: Option<String>,
 }
@@ -74,7 +76,8 @@ impl WorkloadSpec {
             })
     }
 
-    /// A sentence about each Service that gateways cannot forward whole. An annotated Service has none: its author has chosen.
+    /// A sentence about each Service that gateways cannot forward whole. An annotated Service has
+    /// none: its author has chosen.
     #[must_use]
     pub fn forwarding_warnings(&self, level: Level) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -96,8 +99,9 @@ impl WorkloadSpec {
         warnings
     }
 
-    /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway hides the address of a
-    /// caller from outside the cluster, and a `NetworkPolicy` may refuse the gateway.
+    /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway
+    /// hides the address of a caller from outside the cluster, and a `NetworkPolicy` may refuse the
+    /// gateway.
     pub(crate) fn services_left_to_gateways(&self) -> Vec<String> {
         if self.manifests.iter().any(may_block_gateways) {
             return Vec::new();
@@ -214,12 +218,14 @@ fn names_service(json: &Json, service: &str) -> bool {
         || json.parts().any(|it| names_service(it, service))
 }
 
-/// Whether a selector in `json` has the label of gateway pods, in `matchLabels` or `matchExpressions`.
+/// Whether a selector in `json` has the label of gateway pods, in `matchLabels` or
+/// `matchExpressions`.
 fn names_gateways(json: &Json) -> bool {
     *json == GATEWAY_LABEL || json.get(GATEWAY_LABEL).is_some() || json.parts().any(names_gateways)
 }
 
-/// Whether `manifest` is a `NetworkPolicy` with a direction that is neither open to all peers nor names the gateways.
+/// Whether `manifest` is a `NetworkPolicy` with a direction that is neither open to all peers nor
+/// names the gateways.
 fn may_block_gateways(manifest: &Manifest) -> bool {
     if manifest.kind != "NetworkPolicy" {
         return false;

@@ -10,7 +10,8 @@ const FIELD: &str = "terminationGracePeriodSeconds";
 const DEFAULT_SECONDS: u32 = 30;
 
 impl WorkloadSpec {
-    /// The longest grace period of a pod of this workload at the end of a lease, in seconds; 0 if it runs none.
+    /// The longest grace period of a pod of this workload at the end of a lease, in seconds; 0 if
+    /// it runs none.
     #[must_use]
     pub fn grace_seconds(&self) -> u32 {
         if self.stops_hard() {
@@ -41,7 +42,8 @@ impl Manifest {
     }
 }
 
-/// The longest period that is named anywhere in an object. Only pods have this field, in whatever they are nested.
+/// The longest period that is named anywhere in an object. Only pods have this field, in whatever
+/// they are nested.
 fn longest(value: &Json) -> Option<u32> {
     let inner = value.parts().filter_map(longest).max();
     let own = value.get(FIELD).and_then(Json::as_u64);

@@ -1,4 +1,5 @@
-//! The API groups whose kinds Hanse knows. Anybody may define a group that ends with `.k8s.io`, so the lists are closed.
+//! The API groups whose kinds Hanse knows. Anybody may define a group that ends with `.k8s.io`, so
+//! the lists are closed.
 
 use super::GroupKind;
 
@@ -46,7 +47,8 @@ impl GroupKind {
         !self.group.contains('.') || self.is_among(&BUILT_IN)
     }
 
-    /// Whether it is a kind neither of Kubernetes nor of its add-ons, so that its objects may run anything.
+    /// Whether it is a kind neither of Kubernetes nor of its add-ons, so that its objects may run
+    /// anything.
     #[must_use]
     pub fn is_custom(&self) -> bool {
         !self.is_built_in() && !self.is_among(&ADD_ONS)
@@ -64,7 +66,8 @@ impl GroupKind {
     }
 }
 
-/// Whether Kubernetes, a distribution of it or Istio makes an object of this name in every namespace.
+/// Whether Kubernetes, a distribution of it or Istio makes an object of this name in every
+/// namespace.
 #[must_use]
 pub fn is_in_every_namespace(kind: &str, name: &str) -> bool {
     matches!(

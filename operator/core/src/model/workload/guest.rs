@@ -1,4 +1,5 @@
-//! A workload in the cluster of another owner: the fields that no grant allows, and the references to its renamed namespace.
+//! A workload in the cluster of another owner: the fields that no grant allows, and the references
+//! to its renamed namespace.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
@@ -7,8 +8,8 @@ use super::{Manifest, SpecError, WorkloadSpec};
 use crate::json::Json;
 
 impl WorkloadSpec {
-    /// Checks that it asks for nothing that would take something from others in the cluster. To be called with the overrides for that
-    /// cluster.
+    /// Checks that it asks for nothing that would take something from others in the cluster. To be
+    /// called with the overrides for that cluster.
     pub fn check_as_guest(&self) -> Result<(), SpecError> {
         let mut manifests = self.manifests.iter();
         let wrong = manifests.find_map(|manifest| Some((manifest, objection(manifest)?)));
@@ -69,8 +70,9 @@ fn tolerates_control_plane(toleration: &Json) -> bool {
 }
 
 impl Manifest {
-    /// The pod specifications that a host checks. An unknown kind is taken to have its template where a Deployment does. Of a known custom
-    /// kind every nested object counts, because some of these kinds patch their pods outside the templates.
+    /// The pod specifications that a host checks. An unknown kind is taken to have its template
+    /// where a Deployment does. Of a known custom kind every nested object counts, because some of
+    /// these kinds patch their pods outside the templates.
     pub(crate) fn guest_pods(&self) -> Vec<&Json> {
         let kind = self.group_kind();
         if !kind.has_nested_pods() {

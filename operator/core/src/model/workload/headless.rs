@@ -3,7 +3,8 @@
 use super::{Manifest, ScaleTarget, ServicePort, Share, WorkloadSpec, services::selects};
 use crate::json::Json;
 
-/// The most pods of a headless Service whose names reach across members. Each name takes ports of the gateway pods.
+/// The most pods of a headless Service whose names reach across members. Each name takes ports of
+/// the gateway pods.
 const MAX_POD_NAMES: usize = 32;
 
 impl Manifest {
@@ -13,8 +14,9 @@ impl Manifest {
 }
 
 impl WorkloadSpec {
-    /// The pods that have a DNS name below `service`: the pods of each `StatefulSet` that names it as its `serviceName`. The names stay
-    /// while no member has a share, so that a move changes no address.
+    /// The pods that have a DNS name below `service`: the pods of each `StatefulSet` that names it
+    /// as its `serviceName`. The names stay while no member has a share, so that a move changes no
+    /// address.
     pub(crate) fn pod_names(&self, service: &Manifest, shares: &[&Share]) -> Vec<String> {
         let mut names = Vec::new();
         for set in self.manifests.iter().filter(|set| selects(service, set)) {
@@ -33,7 +35,8 @@ impl WorkloadSpec {
         names
     }
 
-    /// `ports` with the numbers on which the pods listen. No proxy translates the ports of a headless Service, so its clients call these.
+    /// `ports` with the numbers on which the pods listen. No proxy translates the ports of a
+    /// headless Service, so its clients call these.
     pub(super) fn ports_of_pods(
         &self,
         service: &Manifest,
@@ -77,7 +80,8 @@ mod tests {
         workload::{Mode, PlacementRules, WorkloadSpec},
     };
 
-    /// The ports and the pod names of a headless Service in front of a `StatefulSet` with these fields.
+    /// The ports and the pod names of a headless Service in front of a `StatefulSet` with these
+    /// fields.
     fn exported(mut fields: Value) -> (Vec<u16>, Vec<String>) {
         let ports = json!([
             {"name": "sql", "port": 1, "targetPort": "sql"}, {"name": "alias", "port": 2, "targetPort": 5432},

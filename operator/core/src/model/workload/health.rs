@@ -74,7 +74,8 @@ impl WorkloadSpec {
         })
     }
 
-    /// Compiles the rules' expressions. The ledger does not: two builds might accept different expressions.
+    /// Compiles the rules' expressions. The ledger does not: two builds might accept different
+    /// expressions.
     pub fn check_health(&self) -> Result<(), SpecError> {
         self.check_health_rules()?;
         for (number, rule) in self.health.iter().enumerate() {

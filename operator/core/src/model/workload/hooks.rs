@@ -1,4 +1,5 @@
-//! Hooks: objects that are applied one after the other within a wave, or only on installation or only on an upgrade.
+//! Hooks: objects that are applied one after the other within a wave, or only on installation or
+//! only on an upgrade.
 
 use super::{Manifest, SpecError, WorkloadSpec};
 
@@ -8,7 +9,8 @@ pub const STEP_ANNOTATION: &str = "hanse.dev/step";
 /// The annotation of a manifest that limits it to the installation or to upgrades.
 pub const RUN_ON_ANNOTATION: &str = "hanse.dev/run-on";
 
-/// When an object is applied. A stage begins when the awaited objects of all earlier stages are ready.
+/// When an object is applied. A stage begins when the awaited objects of all earlier stages are
+/// ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stage {
     /// The wave.
@@ -72,7 +74,8 @@ impl Manifest {
 }
 
 impl WorkloadSpec {
-    /// Gives objects that are made only on installation their `stored` content. A chart renders a new random password each time.
+    /// Gives objects that are made only on installation their `stored` content. A chart renders a
+    /// new random password each time.
     pub fn keep_installed(&mut self, stored: &Self) {
         for manifest in &mut self.manifests {
             if manifest.run_on() == Some(RunOn::Install)

@@ -2,8 +2,8 @@
 
 use super::SpecError;
 
-/// Checks that the list in `field` has at most `most` items, and that `objection` finds no fault. A fault is a phrase after the item's
-/// name.
+/// Checks that the list in `field` has at most `most` items, and that `objection` finds no fault. A
+/// fault is a phrase after the item's name.
 pub(super) fn check_items<'a, T: 'a>(
     field: &'static str,
     items: impl IntoIterator<Item = &'a T, IntoIter: ExactSizeIterator>,

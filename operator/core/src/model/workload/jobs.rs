@@ -51,7 +51,8 @@ impl WorkloadSpec {
         self.manifests.iter().any(has_nested_pods) || self.runs_only_jobs()
     }
 
-    /// Whether the ledger's rules know the kind of a manifest. Without the edition of jobs, every custom kind is unknown to them.
+    /// Whether the ledger's rules know the kind of a manifest. Without the edition of jobs, every
+    /// custom kind is unknown to them.
     pub(crate) fn knows_kind_of(&self, manifest: &Manifest) -> bool {
         self.edition >= Level::JOBS || !manifest.group_kind().has_nested_pods()
     }

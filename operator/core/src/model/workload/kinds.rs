@@ -1,10 +1,12 @@
-//! The table of known kinds. To teach Hanse a kind, add a row to [`KINDS`] and a line to the test below.
+//! The table of known kinds. To teach Hanse a kind, add a row to [`KINDS`] and a line to the test
+//! below.
 
 use serde::{Deserialize, Serialize};
 
 use super::GroupKind;
 
-/// The pods that an object runs. This decides how Hanse scales, divides, stops and surges the object.
+/// The pods that an object runs. This decides how Hanse scales, divides, stops and surges the
+/// object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Runs {
     /// No pod that Hanse knows of. An object of a custom kind may still run some.
@@ -104,7 +106,8 @@ impl Row {
         self
     }
 
-    /// An object that left the manifests is deleted before its successors are ready: it would act twice beside them, or block them.
+    /// An object that left the manifests is deleted before its successors are ready: it would act
+    /// twice beside them, or block them.
     const fn pruned_at_once(mut self) -> Self {
         self.is_pruned_at_once = true;
         self
@@ -180,7 +183,8 @@ impl GroupKind {
         self.row().is_adoptable
     }
 
-    /// Whether an object that left the manifests is deleted before its successors are ready. A custom kind of the same name counts too.
+    /// Whether an object that left the manifests is deleted before its successors are ready. A
+    /// custom kind of the same name counts too.
     #[must_use]
     pub fn is_pruned_at_once(&self) -> bool {
         KINDS
@@ -198,7 +202,8 @@ impl GroupKind {
         }
     }
 
-    /// The JSON pointer to the pod specification in its objects, if Hanse knows it and there is only one.
+    /// The JSON pointer to the pod specification in its objects, if Hanse knows it and there is
+    /// only one.
     #[must_use]
     pub fn pod_pointer(&self) -> Option<&'static str> {
         match self.runs() {

@@ -17,7 +17,8 @@ use crate::{
     json::Json,
 };
 
-/// API group and kind of an object, for example `apps/Deployment`; the core group is the empty string.
+/// API group and kind of an object, for example `apps/Deployment`; the core group is the empty
+/// string.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupKind {
@@ -35,7 +36,8 @@ impl GroupKind {
         Self::new(text("apiVersion"), text("kind"))
     }
 
-    /// The kind that an object defines, if this is `CustomResourceDefinition`. `text` reads the object at a JSON pointer.
+    /// The kind that an object defines, if this is `CustomResourceDefinition`. `text` reads the
+    /// object at a JSON pointer.
     pub(super) fn defined_by<'a>(&self, text: impl Fn(&str) -> Option<&'a str>) -> Option<Self> {
         if self.group != "apiextensions.k8s.io" || self.kind != "CustomResourceDefinition" {
             return None;
@@ -82,11 +84,12 @@ impl VersionedKind {
     }
 }
 
-/// The kinds that an API server serves in each version of each group: `Deployment` and others in `apps/v1`.
+/// The kinds that an API server serves in each version of each group: `Deployment` and others in
+/// `apps/v1`.
 pub type Versions = BTreeMap<String, BTreeSet<String>>;
 
-/// The identity of an object within a workload: `<kind>.<group>/<name>`, as kubectl writes it. Its version is not part of
-/// it: the same object can be written in several.
+/// The identity of an object within a workload: `<kind>.<group>/<name>`, as kubectl writes it. Its
+/// version is not part of it: the same object can be written in several.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ManifestId {
@@ -126,7 +129,8 @@ impl FromStr for ManifestId {
 
 text_form!(ManifestId);
 
-/// The fields of `metadata` that an API server sets. A value from one cluster would be wrong in every other.
+/// The fields of `metadata` that an API server sets. A value from one cluster would be wrong in
+/// every other.
 pub const SERVER_SET: [&str; 9] = [
     "uid",
     "resourceVersion",
@@ -139,7 +143,8 @@ pub const SERVER_SET: [&str; 9] = [
     "selfLink",
 ];
 
-/// Annotations that only Kubernetes itself and its tools write. In a manifest they were exported from a cluster.
+/// Annotations that only Kubernetes itself and its tools write. In a manifest they were exported
+/// from a cluster.
 pub const SERVER_ANNOTATIONS: [&str; 7] = [
     "deployment.kubernetes.io/revision",
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -212,8 +217,9 @@ impl Manifest {
             .and_then(Json::as_str)
     }
 
-    /// The number of replicas the manifest itself asks for; `None` where its kind has no such number. Kubernetes'
-    /// default of 1 counts as asking for it. The error is a value that is no such number.
+    /// The number of replicas the manifest itself asks for; `None` where its kind has no such
+    /// number. Kubernetes' default of 1 counts as asking for it. The error is a value that is no
+    /// such number.
     pub(super) fn asked_replicas(&self) -> Result<Option<u32>, SpecError> {
         let Some(path) = self.scale_path() else {
             return Ok(None);

@@ -1,8 +1,9 @@
 //! Changes to a workload's objects in some members.
 //!
-//! Overrides apply in their written order, each to the result of the earlier overrides. Within an override the order is registry, `merge`,
-//! `patch`. They change the content of objects, never the set of objects, the replicas or Hanse's annotations: the planner and the hosts
-//! read these from the original manifests.
+//! Overrides apply in their written order, each to the result of the earlier overrides. Within an
+//! override the order is registry, `merge`, `patch`. They change the content of objects, never the
+//! set of objects, the replicas or Hanse's annotations: the planner and the hosts read these from
+//! the original manifests.
 
 use json_patch::{Patch, PatchOperation};
 use serde::{Deserialize, Serialize};
@@ -31,11 +32,12 @@ fn wrong(number: usize, message: String) -> SpecError {
 /// The deepest nesting of an object. Parsed JSON has at most 128 levels.
 const MAX_DEPTH: usize = 100;
 
-/// How large the objects that one override changes may be together, as JSON: it adds the same to each. In bytes.
+/// How large the objects that one override changes may be together, as JSON: it adds the same to
+/// each. In bytes.
 const MAX_CHANGED: usize = 2 * MAX_SPEC_BYTES;
 
-/// How much work the operations of one override may be: each may move everything in the object that it is for. In bytes, each counted once for
-/// each operation.
+/// How much work the operations of one override may be: each may move everything in the object that
+/// it is for. In bytes, each counted once for each operation.
 const MAX_WORK: usize = 16 * 1024 * 1024;
 
 /// The most operations of one patch; the CRD states the same bound.
@@ -57,7 +59,8 @@ pub struct Override {
     /// A JSON merge patch (RFC 7386).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merge: Option<Json>,
-    /// A JSON patch (RFC 6902) without the operation `copy`, with which a short one could make an object of any size.
+    /// A JSON patch (RFC 6902) without the operation `copy`, with which a short one could make an
+    /// object of any size.
     #[serde(default, skip_serializing_if = "is_default")]
     pub patch: Operations,
 }
@@ -122,8 +125,9 @@ impl WorkloadSpec {
         self.overrides.iter().any(|it| it.members.accepts(&label))
     }
 
-    /// The manifests that the overrides change, as each override leaves them. As in [`check_overrides`], an override applies after the
-    /// earlier overrides if it can, and otherwise to the original manifests.
+    /// The manifests that the overrides change, as each override leaves them. As in
+    /// [`check_overrides`], an override applies after the earlier overrides if it can, and
+    /// otherwise to the original manifests.
     pub(super) fn changed_by_overrides(&self) -> Vec<Manifest> {
         let any = |_: &str| Some("x");
         let (mut before, mut all) = (self.manifests.clone(), Vec::new());
@@ -142,7 +146,8 @@ impl WorkloadSpec {
     ///
     /// # Errors
     ///
-    /// If an override uses a label that the member lacks, or cannot be applied after the earlier overrides.
+    /// If an override uses a label that the member lacks, or cannot be applied after the earlier
+    /// overrides.
     pub fn in_member<'l>(
         &self,
         label: impl Fn(&str) -> Option<&'l str>,
@@ -157,7 +162,8 @@ impl WorkloadSpec {
     }
 }
 
-/// Checks that every override applies to the original manifests, or after the earlier overrides: their combination depends on the member.
+/// Checks that every override applies to the original manifests, or after the earlier overrides:
+/// their combination depends on the member.
 pub fn check_overrides(manifests: &[Manifest], overrides: &[Override]) -> Result<(), SpecError> {
     check_items(OVERRIDES, overrides, MAX_OVERRIDES, |_| None)?;
     let any = |_: &str| Some("x");
@@ -230,7 +236,8 @@ impl Override {
             return Err("must have an object in `merge`".to_owned());
         }
         if self.merge.as_ref().is_some_and(has_null) {
-            // An API server drops it, so one that arrives here would mean something else than the same one in an object.
+            // An API server drops it, so one that arrives here would mean something else than the
+            // same one in an object.
             let message = "must not have `null` in `merge`: remove a field with `patch`";
             return Err(message.to_owned());
         }
@@ -291,7 +298,8 @@ impl Override {
 /// Applies one operation after the other, so that none makes the object too deep.
 fn apply(object: &mut Value, patch: &Patch, manifest: &Manifest) -> Result<(), String> {
     for (number, operation) in patch.iter().enumerate() {
-        // The variant with rollback panics if the rollback fails. The object is a copy, so it needs none.
+        // The variant with rollback panics if the rollback fails. The object is a copy, so it needs
+        // none.
         let applied = json_patch::patch_unsafe(object, std::slice::from_ref(operation));
         applied.map_err(|mut error| {
             error.operation = number;
@@ -306,8 +314,8 @@ fn apply(object: &mut Value, patch: &Patch, manifest: &Manifest) -> Result<(), S
     Ok(())
 }
 
-/// Whether nothing in it is deeper than so many levels. Operations that move parts into one another could otherwise make an object that no
-/// stack is large enough for.
+/// Whether nothing in it is deeper than so many levels. Operations that move parts into one another
+/// could otherwise make an object that no stack is large enough for.
 fn is_within(value: &Value, levels: usize) -> bool {
     let Some(levels) = levels.checked_sub(1) else {
         return false;
@@ -357,7 +365,8 @@ fn kept(before: &Manifest, object: Value) -> Result<Manifest, String> {
     Ok(after)
 }
 
-/// Which object it is, and how many replicas run: the planner decides that for all members together.
+/// Which object it is, and how many replicas run: the planner decides that for all members
+/// together.
 const FIXED: [&str; 4] = [
     "/apiVersion",
     "/kind",

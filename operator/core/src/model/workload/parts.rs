@@ -1,10 +1,13 @@
-//! A Job that several members run at once. It is split into several Jobs, its parts, and one member runs each part.
+//! A Job that several members run at once. It is split into several Jobs, its parts, and one member
+//! runs each part.
 //!
-//! The author's operator writes the parts out ([`write_parts`]) before the workload reaches the ledger. So each part starts, ends and fails
-//! over by itself, and a finished part does not run again after a loss. `completions` of an existing Job is immutable, so a Job divided
-//! like replicas could not take over another member's work.
+//! The author's operator writes the parts out ([`write_parts`]) before the workload reaches the
+//! ledger. So each part starts, ends and fails over by itself, and a finished part does not run
+//! again after a loss. `completions` of an existing Job is immutable, so a Job divided like
+//! replicas could not take over another member's work.
 //!
-//! A share counts the parts of a Job under the ID of the whole Job, which no object has, and names each part that its member runs.
+//! A share counts the parts of a Job under the ID of the whole Job, which no object has, and names
+//! each part that its member runs.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +23,12 @@ const PART_OF_ANNOTATION: &str = "hanse.dev/part-of";
 /// The most parts of a Job.
 pub const MAX_PARTS: u32 = 32;
 
-/// The variable that tells the containers of an indexed part which index of the whole its first one is.
+/// The variable that tells the containers of an indexed part which index of the whole its first one
+/// is.
 const FIRST_INDEX: &str = "HANSE_FIRST_INDEX";
 
-/// The variable of Kubernetes with the index of a pod. Where a container has it already, Kubernetes leaves it alone.
+/// The variable of Kubernetes with the index of a pod. Where a container has it already, Kubernetes
+/// leaves it alone.
 const INDEX: &str = "JOB_COMPLETION_INDEX";
 
 /// Replaces each Job that is to run in parts by these. Parts that are written out stay as they are.
@@ -97,7 +102,8 @@ fn parts_of(object: &Value, written: &str) -> Result<Vec<Value>, SpecError> {
         .collect())
 }
 
-/// Where the part of this number begins in `all`, and how much it has: the first ones have one more if it cannot be even.
+/// Where the part of this number begins in `all`, and how much it has: the first ones have one more
+/// if it cannot be even.
 fn slice(all: u32, parts: u32, number: u32) -> (u32, u32) {
     let (each, rest) = (all / parts, all % parts);
     (
@@ -168,7 +174,8 @@ fn tell(container: &mut Map<String, Value>, names: &[&str], value: u32) {
 }
 
 impl WorkloadSpec {
-    /// How many parts each Job has that is written in parts, by the id of the whole. In the other modes parts are ordinary Jobs.
+    /// How many parts each Job has that is written in parts, by the id of the whole. In the other
+    /// modes parts are ordinary Jobs.
     #[must_use]
     pub fn parts(&self) -> BTreeMap<ManifestId, u32> {
         let mut parts = BTreeMap::new();

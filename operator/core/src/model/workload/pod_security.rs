@@ -1,7 +1,8 @@
 //! Predicts from a manifest whether a namespace with a Pod Security level admits its pods.
 //!
-//! The API server of the host decides. This module has only the rules of the
-//! [Pod Security Standards](https://kubernetes.io/docs/concepts/security/pod-security-standards/) that are broken most often. Each of these rules holds in every version of Kubernetes that Hanse supports.
+//! The API server of the host decides. This module has only the rules of the [Pod Security
+//! Standards](https://kubernetes.io/docs/concepts/security/pod-security-standards/) that are broken
+//! most often. Each of these rules holds in every version of Kubernetes that Hanse supports.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +34,8 @@ impl PodSecurity {
     }
 }
 
-/// A rule that pods break: the least strict level that contains it, and a phrase after "the workload's pods".
+/// A rule that pods break: the least strict level that contains it, and a phrase after "the
+/// workload's pods".
 pub type Broken = (PodSecurity, &'static str);
 
 /// Whether a pod breaks a rule by itself or by this one of its containers.
@@ -111,7 +113,8 @@ impl WorkloadSpec {
         self.broken_rules(false)
     }
 
-    /// The same in a cluster that assigns users. A mover needs no root there, and a fence only beside containers of several users.
+    /// The same in a cluster that assigns users. A mover needs no root there, and a fence only
+    /// beside containers of several users.
     pub(crate) fn broken_with_assigned_users(&self) -> Vec<Broken> {
         self.broken_rules(true)
     }
@@ -142,7 +145,8 @@ impl WorkloadSpec {
     }
 }
 
-/// Whether a container of the pod breaks the rule. Windows, and pods with users of their own, have other rules.
+/// Whether a container of the pod breaks the rule. Windows, and pods with users of their own, have
+/// other rules.
 fn breaks_any(pod: &Json, breaks: Breaks) -> bool {
     let is_special = pod["os"]["name"] == "windows" || pod["hostUsers"] == false;
     let mut containers = items(&pod["initContainers"]).chain(items(&pod["containers"]));

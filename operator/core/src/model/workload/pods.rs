@@ -14,7 +14,8 @@ use crate::{
     price::{Price, Prices},
 };
 
-/// The annotation of a manifest that says how much each of its pods sends out of the cluster in an hour.
+/// The annotation of a manifest that says how much each of its pods sends out of the cluster in an
+/// hour.
 pub const EGRESS_ANNOTATION: &str = "hanse.dev/egress";
 
 /// Numbers of pods, by their requests.
@@ -22,10 +23,12 @@ pub type Demands = Vec<(PodDemand, u32)>;
 
 /// The requests of a workload's pods.
 ///
-/// The number of a `DaemonSet`'s pods is unknown, and a `CronJob`'s pods come and go. Both count once they run.
+/// The number of a `DaemonSet`'s pods is unknown, and a `CronJob`'s pods come and go. Both count
+/// once they run.
 #[derive(Debug, Clone, Default)]
 pub struct Pods {
-    /// The pod of each scalable object, and the pods per replica: one, except for a part of a Job and a group of a `LeaderWorkerSet`.
+    /// The pod of each scalable object, and the pods per replica: one, except for a part of a Job
+    /// and a group of a `LeaderWorkerSet`.
     scaled: BTreeMap<ScaleTarget, (PodDemand, u32)>,
     /// The pods of each task.
     tasks: BTreeMap<ScaleTarget, Demands>,
@@ -110,7 +113,8 @@ impl Pods {
             .max(1)
     }
 
-    /// The priced resources of a replica: one pod of each manifest. Without known pods, one pod without requests.
+    /// The priced resources of a replica: one pod of each manifest. Without known pods, one pod
+    /// without requests.
     #[must_use]
     pub fn one_of_each(&self) -> Resources {
         let pods = self.scaled.values().chain(self.tasks.values().flatten());
@@ -157,8 +161,9 @@ impl Pods {
         fixed.chain(replicas).chain(tasks).collect()
     }
 
-    /// The pods of each of the smallest parts of `counts` that a host can have. Where they are divided, that is one replica of any of its
-    /// objects, with the tasks, for one host has to run them; or else it is everything.
+    /// The pods of each of the smallest parts of `counts` that a host can have. Where they are
+    /// divided, that is one replica of any of its objects, with the tasks, for one host has to run
+    /// them; or else it is everything.
     #[must_use]
     pub fn least(&self, mode: Mode, counts: &Share) -> Vec<Demands> {
         if mode != Mode::Divided {
@@ -225,7 +230,8 @@ impl Manifest {
         specs
     }
 
-    /// The specifications of its pods, each with the number of its pods; in one replica, if the object has replicas.
+    /// The specifications of its pods, each with the number of its pods; in one replica, if the
+    /// object has replicas.
     fn pods(&self) -> Vec<(&Json, u32)> {
         let (kind, object) = (self.group_kind(), self.object());
         let count = match kind.runs() {

@@ -24,7 +24,8 @@ pub struct Preference {
     /// Instead: by which of its images are there already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<ImagePreference>,
-    /// How much it counts, 1 to [`MAX_WEIGHT`]: all rules together decide then, not the first that tells two members apart.
+    /// How much it counts, 1 to [`MAX_WEIGHT`]: all rules together decide then, not the first that
+    /// tells two members apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
 }
@@ -138,8 +139,8 @@ fn wrong_weight(weight: u32) -> String {
 }
 
 impl PlacementRules {
-    /// Whether it uses any rule of [`Level::CHOICES`](crate::level::Level::CHOICES): timetable, prices, preferences, rebalancing, CEL or
-    /// affinity.
+    /// Whether it uses any rule of [`Level::CHOICES`](crate::level::Level::CHOICES): timetable,
+    /// prices, preferences, rebalancing, CEL or affinity.
     pub(super) fn chooses(&self) -> bool {
         let is_picky = self.max_price.is_some() || self.cel.is_some();
         is_picky

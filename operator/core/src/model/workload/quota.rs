@@ -1,5 +1,5 @@
-//! The requests that a quota counts from level 5 on, and the pods that it refuses because it cannot count them. The results are rules of the
-//! ledger.
+//! The requests that a quota counts from level 5 on, and the pods that it refuses because it cannot
+//! count them. The results are rules of the ledger.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,10 +18,12 @@ use crate::{
 /// The limits of a quota by resource, in thousandths.
 type Limits = BTreeMap<String, u64>;
 
-/// A `ResourceQuota` refuses a container that does not name these resources. A host gives a guest's containers defaults for them.
+/// A `ResourceQuota` refuses a container that does not name these resources. A host gives a guest's
+/// containers defaults for them.
 const REQUIRED: [&str; 2] = ["cpu", "memory"];
 
-/// Stands for each label of a member, so that a request with `$(member:KEY)` is higher than the manifest's request.
+/// Stands for each label of a member, so that a request with `$(member:KEY)` is higher than the
+/// manifest's request.
 const ANY_LABEL: &str = "999999";
 
 /// The cause for which pods may use more of a limited resource than is counted.
@@ -76,7 +78,8 @@ impl fmt::Display for Uncounted {
 }
 
 impl WorkloadSpec {
-    /// The requests of the pods that the planner does not place: one run of each `CronJob`, and the instances of `CloudNativePG`.
+    /// The requests of the pods that the planner does not place: one run of each `CronJob`, and the
+    /// instances of `CloudNativePG`.
     pub(crate) fn unplanned_requests(&self) -> Resources {
         let pods = self
             .manifests
@@ -88,7 +91,8 @@ impl WorkloadSpec {
         })
     }
 
-    /// Each cause for which the pods may exceed the limits in `hard` unnoticed. Each override counts alone, and after the earlier overrides.
+    /// Each cause for which the pods may exceed the limits in `hard` unnoticed. Each override
+    /// counts alone, and after the earlier overrides.
     pub(crate) fn uncounted(&self, hard: &Limits) -> BTreeSet<Uncounted> {
         let mut found = self.uncounted_as_written(hard);
         let (counted, mut earlier) = (self.all_requests(), self.manifests.clone());
@@ -209,7 +213,8 @@ impl Manifest {
     }
 }
 
-/// Whether the pod as a whole, or else each of its containers, has a request or a limit for `resource`.
+/// Whether the pod as a whole, or else each of its containers, has a request or a limit for
+/// `resource`.
 fn names(pod: &Value, resource: &str) -> bool {
     let has_amount =
         |holder: &Value, list: &str| Resources::of(&holder["resources"][list]).has(resource);
@@ -225,7 +230,8 @@ fn names(pod: &Value, resource: &str) -> bool {
             })
 }
 
-/// Whether any part of `object` has `resources` with `resource`. A manifest's depth bounds the recursion.
+/// Whether any part of `object` has `resources` with `resource`. A manifest's depth bounds the
+/// recursion.
 fn mentions(object: &Json, resource: &str) -> bool {
     let amounts = &object["resources"];
     !(amounts["requests"][resource].is_null() && amounts["limits"][resource].is_null())

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::{GroupKind, ManifestId};
 use crate::json::Json;
 
-/// The `ConfigMap`s, Secrets, claims, accounts and priority classes that `object` names, at any depth: custom kinds use the same fields.
+/// The `ConfigMap`s, Secrets, claims, accounts and priority classes that `object` names, at any
+/// depth: custom kinds use the same fields.
 #[must_use]
 pub fn references(object: &Json) -> BTreeSet<ManifestId> {
     let mut found = BTreeSet::new();

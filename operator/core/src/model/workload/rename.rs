@@ -1,5 +1,5 @@
-//! Finds the objects through which an application learns the name of its namespace. Under another name, such an application may find
-//! neither its peers nor its data.
+//! Finds the objects through which an application learns the name of its namespace. Under another
+//! name, such an application may find neither its peers nor its data.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use super::{Manifest, WorkloadSpec, references};
 use crate::json::Json;
 
-/// Annotation on any manifest: `Harmless` declares that the workload works in a namespace of another name.
+/// Annotation on any manifest: `Harmless` declares that the workload works in a namespace of
+/// another name.
 const RENAME_ANNOTATION: &str = "hanse.dev/rename";
 
 /// The file in which each pod finds its namespace.
@@ -31,8 +32,8 @@ impl WorkloadSpec {
         self.data.is_some() || self.source.is_some() || self.failover.standby > 0
     }
 
-    /// The objects through which the name `namespace` reaches a pod, as text or by the downward API. There are none if the owner has
-    /// declared a rename harmless.
+    /// The objects through which the name `namespace` reaches a pod, as text or by the downward
+    /// API. There are none if the owner has declared a rename harmless.
     #[doc(hidden)]
     #[must_use]
     pub fn bound_to_namespace(&self, namespace: &str) -> Vec<&Manifest> {
@@ -54,7 +55,8 @@ impl WorkloadSpec {
         self.manifests.iter().filter(is_bound).collect()
     }
 
-    /// Why a rename of `namespace` may break the application, and both remedies, in words. `bound` is not empty.
+    /// Why a rename of `namespace` may break the application, and both remedies, in words. `bound`
+    /// is not empty.
     #[doc(hidden)]
     #[must_use]
     pub fn rename_advice(&self, namespace: &str, bound: &[&Manifest]) -> String {
@@ -152,7 +154,8 @@ mod tests {
 
     use crate::workload::{Mode, PlacementRules, WorkloadSpec};
 
-    /// The bound objects of a Deployment with this container and these annotations, beside a `ConfigMap` and a Service.
+    /// The bound objects of a Deployment with this container and these annotations, beside a
+    /// `ConfigMap` and a Service.
     fn bound(container: &Value, annotations: &Value) -> Vec<String> {
         let manifests = vec![
             json!({

@@ -1,4 +1,5 @@
-//! The most that a specification asks for. Quotas and the ceilings of usage count it, so the result is a rule of the ledger.
+//! The most that a specification asks for. Quotas and the ceilings of usage count it, so the result
+//! is a rule of the ledger.
 
 use super::{Autoscaler, Manifest, Pods, Runs, ScaleTarget, Share, WorkloadSpec};
 use crate::capacity::{PodDemand, Resources};

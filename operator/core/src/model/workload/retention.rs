@@ -1,13 +1,16 @@
-//! The objects that a host must not delete: external resources, and objects with a keep-annotation of Helm, Argo CD or Flux.
+//! The objects that a host must not delete: external resources, and objects with a keep-annotation
+//! of Helm, Argo CD or Flux.
 
 use std::collections::BTreeSet;
 
 use super::{GroupKind, Manifest, SpecError, Stop, WorkloadSpec, references};
 
-/// Marks a claim that Hanse makes from the template of a `StatefulSet`. An existing claim of that name is used as it is.
+/// Marks a claim that Hanse makes from the template of a `StatefulSet`. An existing claim of that
+/// name is used as it is.
 pub const TEMPLATE_CLAIM_ANNOTATION: &str = "hanse.dev/template-claim";
 
-/// The annotation of a manifest that says whether it stands for a resource outside the cluster, such as a bucket.
+/// The annotation of a manifest that says whether it stands for a resource outside the cluster,
+/// such as a bucket.
 pub const EXTERNAL_ANNOTATION: &str = "hanse.dev/external";
 
 /// The API groups, with their subgroups, whose objects stand for resources of a provider.
@@ -55,7 +58,8 @@ pub(super) enum External {
 }
 
 impl WorkloadSpec {
-    /// Whether only one host creates this external resource. If pods read its connection Secret, each host needs it.
+    /// Whether only one host creates this external resource. If pods read its connection Secret,
+    /// each host needs it.
     pub(super) fn is_made_once(&self, manifest: &Manifest) -> bool {
         if let Ok(Some(external)) = manifest.own_external() {
             return external == External::Once;
@@ -127,7 +131,8 @@ impl Manifest {
         )
     }
 
-    /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs pods goes with a move.
+    /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs
+    /// pods goes with a move.
     #[must_use]
     pub fn retention(&self, departure: Departure) -> Option<String> {
         if self.annotation(TEMPLATE_CLAIM_ANNOTATION).is_some() {

@@ -1,12 +1,14 @@
-//! The revisions of a workload with `spec.rollout`. One signed specification carries all of them, so a rollback needs no older signature
-//! and no older key.
+//! The revisions of a workload with `spec.rollout`. One signed specification carries all of them,
+//! so a rollback needs no older signature and no older key.
 //!
-//! A revision is the manifests, the overrides and the health rules. [`WorkloadSpec::succeed`] rewrites the earlier revisions at each
-//! edit, so that these parts take effect at once and are never rolled back:
+//! A revision is the manifests, the overrides and the health rules. [`WorkloadSpec::succeed`]
+//! rewrites the earlier revisions at each edit, so that these parts take effect at once and are
+//! never rolled back:
 //!
 //! - replica counts, and the presence and the limits of autoscalers;
 //! - claims, CRDs and immediate references;
-//! - Jobs, and Pods that run to an end: an earlier revision loses a task that has changed, so no rollback runs an old migration again.
+//! - Jobs, and Pods that run to an end: an earlier revision loses a task that has changed, so no
+//!   rollback runs an old migration again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +34,8 @@ pub struct Revisions {
     current: u32,
     /// The highest number so far. A number is never given to other content.
     highest: u32,
-    /// For each object with pods, the last revision that changed a `ConfigMap` or a Secret of these pods.
+    /// For each object with pods, the last revision that changed a `ConfigMap` or a Secret of these
+    /// pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     settings: BTreeMap<ManifestId, u32>,
     /// The revisions that have been stable, the newest first.
@@ -166,7 +169,8 @@ impl WorkloadSpec {
         self.revisions.as_ref()?.settings.get(id).copied()
     }
 
-    /// The specification at a revision, with the newest values of all other fields. `None` if the revision is not kept.
+    /// The specification at a revision, with the newest values of all other fields. `None` if the
+    /// revision is not kept.
     #[must_use]
     pub fn at_revision(&self, number: u32) -> Option<Self> {
         if number == self.revision() {
@@ -245,7 +249,8 @@ impl WorkloadSpec {
         })
     }
 
-    /// Numbers this edit of `stored`, and keeps the revision `stable` and its predecessors. Both specifications have their values in clear.
+    /// Numbers this edit of `stored`, and keeps the revision `stable` and its predecessors. Both
+    /// specifications have their values in clear.
     pub fn succeed(&mut self, stored: Option<&Self>, stable: u32) -> Result<(), SpecError> {
         self.revisions = None;
         let Some(stored) = stored.filter(|_| self.rollout.is_some()) else {
@@ -350,7 +355,8 @@ impl WorkloadSpec {
             && revision.health == self.health
     }
 
-    /// [`Revisions::settings`] for the new revision `number`. Pods that kept the old content would pass the gates in its place.
+    /// [`Revisions::settings`] for the new revision `number`. Pods that kept the old content would
+    /// pass the gates in its place.
     fn settings_after(&self, stored: &Self, number: u32) -> BTreeMap<ManifestId, u32> {
         let overrides = |spec: &Self, manifest: &Manifest| -> Vec<Override> {
             let all = spec.overrides.iter();
@@ -378,7 +384,8 @@ impl WorkloadSpec {
         settings
     }
 
-    /// Drops the revisions before `stable` while the specification takes more than half of its limit. Sealed values need more room.
+    /// Drops the revisions before `stable` while the specification takes more than half of its
+    /// limit. Sealed values need more room.
     fn drop_oldest(&mut self, stable: u32) -> Result<(), SpecError> {
         let is_optional = |revision: &mut Revision| revision.number < stable;
         while self.canonical().len() > MAX_SPEC_BYTES / 2 {
@@ -410,7 +417,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// Bounds the earlier revisions. The ledger checks a revision as a whole before it becomes the stable revision.
+    /// Bounds the earlier revisions. The ledger checks a revision as a whole before it becomes the
+    /// stable revision.
     pub(super) fn check_revisions(&self) -> Result<(), SpecError> {
         let is_bounded = |revision: &Revision| {
             let positions = revision.manifests.iter().filter_map(|kept| match kept {
@@ -433,7 +441,8 @@ impl WorkloadSpec {
 
     /// Adds this revision's targets to a `share` that was planned for another revision.
     ///
-    /// `tasks` is the stable revision and whether this host runs the new tasks; `None` leaves the new tasks to the next plan.
+    /// `tasks` is the stable revision and whether this host runs the new tasks; `None` leaves the
+    /// new tasks to the next plan.
     pub(crate) fn complete_share(
         &self,
         share: &mut Share,

@@ -1,4 +1,5 @@
-//! `spec.rollout`: the stages in which a new revision reaches the hosts, and the gates that it has to pass.
+//! `spec.rollout`: the stages in which a new revision reaches the hosts, and the gates that it has
+//! to pass.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -330,7 +331,8 @@ impl WorkloadSpec {
             .is_some_and(|driver| driver.custom_kind.is_some())
     }
 
-    /// Whether a failure in a host returns the hosts to the stable revision. A primary may have migrated its data, and a follower cannot.
+    /// Whether a failure in a host returns the hosts to the stable revision. A primary may have
+    /// migrated its data, and a follower cannot.
     pub(crate) fn reverts(&self, is_follower: bool) -> bool {
         match self.rollout.as_ref().and_then(|rules| rules.on_failure) {
             Some(reaction) => reaction == OnFailure::Rollback,

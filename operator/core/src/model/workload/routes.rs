@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Manifest, SpecError, WorkloadSpec, items::check_items, services::selects};
 use crate::{json::Json, zone::is_host_name};
 
-/// With the value `All`, a host leaves the answers for a name when the backend of any of its paths is not ready.
+/// With the value `All`, a host leaves the answers for a name when the backend of any of its paths
+/// is not ready.
 const HEALTHY_PATHS_ANNOTATION: &str = "hanse.dev/healthy-paths";
 
 /// The most routes of one workload; the CRD states the same bound.
@@ -132,7 +133,8 @@ fn items(list: &Json) -> &[Json] {
     list.as_array().unwrap_or_default()
 }
 
-/// How well the host of a rule fits `host`: 2 for the same name, 1 for a wildcard, and 0 for a rule without a host.
+/// How well the host of a rule fits `host`: 2 for the same name, 1 for a wildcard, and 0 for a rule
+/// without a host.
 fn closeness(rule: &Json, host: &str) -> Option<u8> {
     let covers = |wildcard: &str, name: &str| {
         wildcard
@@ -146,8 +148,8 @@ fn closeness(rule: &Json, host: &str) -> Option<u8> {
     }
 }
 
-/// The Services of the rules that fit `host` best. Clients may use another name with a CNAME to `host`, so without a fitting rule or a
-/// default backend all rules count.
+/// The Services of the rules that fit `host` best. Clients may use another name with a CNAME to
+/// `host`, so without a fitting rule or a default backend all rules count.
 fn ingress_services<'a>(spec: &'a Json, host: Option<&str>) -> Vec<&'a str> {
     let fit = |rule: &Json| closeness(&rule["host"], host?);
     let best = items(&spec["rules"]).iter().filter_map(fit).max();
@@ -189,14 +191,16 @@ impl WorkloadSpec {
         })
     }
 
-    /// The Deployments and `StatefulSet`s behind `target`, for any host name. Empty if they are not known.
+    /// The Deployments and `StatefulSet`s behind `target`, for any host name. Empty if they are not
+    /// known.
     #[must_use]
     pub fn backends_of(&self, target: &Manifest) -> Vec<&Manifest> {
         self.behind(&self.services_of(target, None))
     }
 
-    /// The Deployments and `StatefulSet`s that serve the host name of `route`. The name is healthy while each group has a ready replica.
-    /// All are one group, unless the target asks that each of its paths be healthy.
+    /// The Deployments and `StatefulSet`s that serve the host name of `route`. The name is healthy
+    /// while each group has a ready replica. All are one group, unless the target asks that each of
+    /// its paths be healthy.
     #[must_use]
     pub fn backend_groups(&self, route: &Route) -> Vec<Vec<&Manifest>> {
         let Some(target) = self.target_of(route) else {
@@ -214,7 +218,8 @@ impl WorkloadSpec {
         groups
     }
 
-    /// The `Certificate`s of cert-manager that name the host of `route`, or a wildcard that fits it.
+    /// The `Certificate`s of cert-manager that name the host of `route`, or a wildcard that fits
+    /// it.
     pub fn certificates_for<'a>(&'a self, route: &'a Route) -> impl Iterator<Item = &'a Manifest> {
         self.manifests.iter().filter(|manifest| {
             let mut names = items(&manifest.object()["spec"]["dnsNames"]).iter();

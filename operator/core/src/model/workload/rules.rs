@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Manifest, SpecError, WorkloadSpec};
 
-/// The retention of a workload's `PersistentVolumeClaim` manifests. The claims from a `StatefulSet`'s templates follow its own
-/// `persistentVolumeClaimRetentionPolicy`.
+/// The retention of a workload's `PersistentVolumeClaim` manifests. The claims from a
+/// `StatefulSet`'s templates follow its own `persistentVolumeClaimRetentionPolicy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Volumes {
@@ -69,7 +69,8 @@ pub enum Adopt {
 /// The policy for a field that another manager has set to another value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conflicts {
-    /// The field stays, and the status reports the conflict. A change with kubectl in a host is reverted.
+    /// The field stays, and the status reports the conflict. A change with kubectl in a host is
+    /// reverted.
     #[default]
     Refuse,
     /// It is taken over.
@@ -90,7 +91,8 @@ pub enum OnImmutable {
 pub const ON_IMMUTABLE_ANNOTATION: &str = "hanse.dev/on-immutable";
 
 impl WorkloadSpec {
-    /// This object's policy for an edit of an immutable field: its annotation, or else the workload's policy.
+    /// This object's policy for an edit of an immutable field: its annotation, or else the
+    /// workload's policy.
     #[must_use]
     pub fn on_immutable_of(&self, manifest: &Manifest) -> OnImmutable {
         let own = manifest.own_on_immutable().ok().flatten();

@@ -1,8 +1,9 @@
 //! Finds the field in which each object of a workload has its replica count.
 //!
-//! For built-in kinds the field is known. A custom kind scales if its CRD declares the `scale` subresource. [`ScalePaths::write_into`]
-//! copies the path into an annotation of each manifest, so that readers of the workload need no CRD. An author may also write the
-//! annotation, or disable scaling with `None`.
+//! For built-in kinds the field is known. A custom kind scales if its CRD declares the `scale`
+//! subresource. [`ScalePaths::write_into`] copies the path into an annotation of each manifest, so
+//! that readers of the workload need no CRD. An author may also write the annotation, or disable
+//! scaling with `None`.
 
 use std::collections::BTreeMap;
 
@@ -83,10 +84,12 @@ impl ScalePaths {
         self.0.insert(kind, paths.clone()) != Some(paths)
     }
 
-    /// Writes into each manifest of a custom kind that does not say it where it has its replicas: as the definition among the
-    /// manifests says, or else as these say, or else as it was `before`.
+    /// Writes into each manifest of a custom kind that does not say it where it has its replicas:
+    /// as the definition among the manifests says, or else as these say, or else as it was
+    /// `before`.
     ///
-    /// A definition that is gone takes nothing back: the objects would all get the count that was divided over them.
+    /// A definition that is gone takes nothing back: the objects would all get the count that was
+    /// divided over them.
     pub fn write_into(&self, manifests: &mut [Value], before: Option<&WorkloadSpec>) {
         self.write_at(Level::NEWEST, manifests, before);
     }
@@ -124,7 +127,8 @@ impl ScalePaths {
     }
 }
 
-/// Whether an object is of none of Kubernetes' own kinds: of the others nothing has to be found out.
+/// Whether an object is of none of Kubernetes' own kinds: of the others nothing has to be found
+/// out.
 #[must_use]
 pub fn has_custom_kind(object: &Value) -> bool {
     GroupKind::of(object).is_custom()

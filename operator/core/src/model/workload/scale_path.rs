@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 
 use crate::id::text_form;
 
-/// The annotation of a manifest of a custom kind that says where it has its replicas, such as `.spec.instances`.
+/// The annotation of a manifest of a custom kind that says where it has its replicas, such as
+/// `.spec.instances`.
 pub const SCALE_ANNOTATION: &str = "hanse.dev/scale";
 
 /// The longest path, in characters.
 const MAX_PATH: usize = 128;
 
-/// The field of an object that says how many replicas it has, in the notation of definitions: `.spec.replicas`.
+/// The field of an object that says how many replicas it has, in the notation of definitions:
+/// `.spec.replicas`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ScalePath(Cow<'static, str>);

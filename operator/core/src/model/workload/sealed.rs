@@ -1,7 +1,8 @@
 //! The Secret values of a specification, and the placeholders that stand for them in the ledger.
 //!
-//! Each value becomes `hanse.dev/sealed:PATH`, and all values travel in one ciphertext. A user who edits a copy can leave a
-//! placeholder, replace it or delete it. The operator encrypts and decrypts the values.
+//! Each value becomes `hanse.dev/sealed:PATH`, and all values travel in one ciphertext. A user who
+//! edits a copy can leave a placeholder, replace it or delete it. The operator encrypts and
+//! decrypts the values.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -14,7 +15,8 @@ use crate::{id::Digest, json::Json};
 /// The annotation of a `ConfigMap` whose values are sealed too: `"true"`.
 pub const SEAL_ANNOTATION: &str = "hanse.dev/seal";
 
-/// The annotation of a manifest that stands for an item of `spec.references`: the member whose object it was read from.
+/// The annotation of a manifest that stands for an item of `spec.references`: the member whose
+/// object it was read from.
 pub const REFERENCE_ANNOTATION: &str = "hanse.dev/reference";
 
 const PLACEHOLDER: &str = "hanse.dev/sealed:";
@@ -85,7 +87,8 @@ impl Manifest {
 }
 
 impl WorkloadSpec {
-    /// Whether it is sealed: it has an object with secret values, or followers, whose password is derived from the circle's key.
+    /// Whether it is sealed: it has an object with secret values, or followers, whose password is
+    /// derived from the circle's key.
     #[must_use]
     pub fn has_secrets(&self) -> bool {
         let mut earlier = self
@@ -107,7 +110,8 @@ impl WorkloadSpec {
         found
     }
 
-    /// Replaces each value by its placeholder, and returns the values. A placeholder stands for its value in `stored`.
+    /// Replaces each value by its placeholder, and returns the values. A placeholder stands for its
+    /// value in `stored`.
     pub fn take_values(&mut self, stored: &Values) -> Result<Values, MissingValue> {
         self.put_values(stored)?;
         let mut values = Values::default();
@@ -134,7 +138,8 @@ impl WorkloadSpec {
         outcome
     }
 
-    /// Whether each of its values is a placeholder of `stored`, so that the ciphertext of `stored` has all its values.
+    /// Whether each of its values is a placeholder of `stored`, so that the ciphertext of `stored`
+    /// has all its values.
     #[must_use]
     pub fn has_only_placeholders_of(&self, stored: &Self) -> bool {
         let mut known = Values::default();
@@ -254,7 +259,8 @@ fn visit_override(change: &mut Override, name: &str, visit: &mut Visitor<'_>) {
     }
 }
 
-/// Visits the values in `part`, which is at `pointer` of its object. An empty value stays: another controller may fill it.
+/// Visits the values in `part`, which is at `pointer` of its object. An empty value stays: another
+/// controller may fill it.
 fn visit_part(part: &mut Value, pointer: &str, name: &str, visit: &mut Visitor<'_>) {
     if let Value::Object(fields) = part {
         for (key, field) in fields {

@@ -1,11 +1,14 @@
-//! The Services that the objects of a workload reach one another by. Without gateways, a Service has endpoints only in its own cluster.
+//! The Services that the objects of a workload reach one another by. Without gateways, a Service
+//! has endpoints only in its own cluster.
 //!
-//! An image may have the name of a Service built in. So each Service counts as needed by all pods that it does not select.
+//! An image may have the name of a Service built in. So each Service counts as needed by all pods
+//! that it does not select.
 
 use super::{Manifest, Mode, ScaleTarget, Share, SpecError, WorkloadSpec};
 use crate::json::Json;
 
-/// The annotation of a Service that says whether each host needs an endpoint of it: `Local` or `Anywhere`.
+/// The annotation of a Service that says whether each host needs an endpoint of it: `Local` or
+/// `Anywhere`.
 pub const ENDPOINTS_ANNOTATION: &str = "hanse.dev/endpoints";
 
 /// A Service with the objects behind it.
@@ -25,7 +28,8 @@ impl LocalService {
 }
 
 impl WorkloadSpec {
-    /// The Services that dividing the replicas could leave without an endpoint beside their clients.
+    /// The Services that dividing the replicas could leave without an endpoint beside their
+    /// clients.
     #[must_use]
     pub fn local_services(&self) -> Vec<LocalService> {
         if self.placement.mode != Mode::Divided || self.manifests.len() < 3 {

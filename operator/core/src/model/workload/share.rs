@@ -16,9 +16,11 @@ pub enum ScaleTarget {
     Workload,
     /// An object of the workload.
     Object(ManifestId),
-    /// The most that an autoscaler among its objects may scale to. It is a limit, and counts nowhere.
+    /// The most that an autoscaler among its objects may scale to. It is a limit, and counts
+    /// nowhere.
     Limit(ManifestId),
-    /// Whether one of its objects that runs and cannot be divided is run by this member, 1 or 0. It counts nowhere.
+    /// Whether one of its objects that runs and cannot be divided is run by this member, 1 or 0. It
+    /// counts nowhere.
     Task(ManifestId),
 }
 
@@ -88,7 +90,8 @@ impl Share {
         self.0.get(target).copied().unwrap_or(0)
     }
 
-    /// Whether this member runs an object that cannot be divided. If no member was chosen, every member does.
+    /// Whether this member runs an object that cannot be divided. If no member was chosen, every
+    /// member does.
     #[must_use]
     pub fn runs_task(&self, id: &ManifestId) -> bool {
         let chosen = self.0.get(&ScaleTarget::Task(id.clone()));

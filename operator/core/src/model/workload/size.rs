@@ -1,4 +1,5 @@
-//! The limits on the size of a workload. They exist because every voter stores the workload, and every leader divides it.
+//! The limits on the size of a workload. They exist because every voter stores the workload, and
+//! every leader divides it.
 
 use super::{MAX_SPEC_BYTES, Manifest, Share, SpecError, WorkloadSpec};
 
@@ -12,8 +13,9 @@ const MAX_SPREAD_REPLICAS: u32 = 10_000;
 const LONGEST: [usize; 3] = [317, 63, 253];
 
 impl WorkloadSpec {
-    /// The part of a share that this asks for: none of its objects has more replicas in one member than in all. A leader decides how they are
-    /// divided, not how many there are. A share that was decided before an edit may have more.
+    /// The part of a share that this asks for: none of its objects has more replicas in one member
+    /// than in all. A leader decides how they are divided, not how many there are. A share that was
+    /// decided before an edit may have more.
     #[must_use]
     pub fn at_most(&self, share: &Share) -> Share {
         let asked = self.counts_with(self.most_by_time());

@@ -1,4 +1,5 @@
-//! `spec.source`: an application that already runs in one member, and that another tool deploys there.
+//! `spec.source`: an application that already runs in one member, and that another tool deploys
+//! there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::{Manifest, Mode, OnDisconnect, SpecError, WorkloadSpec};
 use crate::id::MemberName;
 
-/// The label by which a cluster's administrator lets workloads take over the applications of a namespace, with the value `allowed`.
+/// The label by which a cluster's administrator lets workloads take over the applications of a
+/// namespace, with the value `allowed`.
 pub const SOURCE_LABEL: &str = "hanse.dev/source";
 
 /// The objects of an application. Its JSON is the JSON that users write.
@@ -20,7 +22,8 @@ pub struct Source {
     /// Selects the objects of this release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_release: Option<String>,
-    /// Selects the objects with these labels. Without a release and labels, the whole namespace is selected.
+    /// Selects the objects with these labels. Without a release and labels, the whole namespace is
+    /// selected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub selector: BTreeMap<String, String>,
     /// The selected objects that stay in `member` alone, as `KIND/NAME`.

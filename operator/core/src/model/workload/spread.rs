@@ -1,4 +1,5 @@
-//! The rules for the number of failure domains in which a workload runs, and for the skew between them.
+//! The rules for the number of failure domains in which a workload runs, and for the skew between
+//! them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +9,8 @@ use crate::domain::FailureDomain;
 /// The most rules of a workload; the CRD states the same bound.
 pub const MAX_SPREAD: usize = 4;
 
-/// A rule about the domains of one kind in which a workload runs. Its JSON is the one that users write.
+/// A rule about the domains of one kind in which a workload runs. Its JSON is the one that users
+/// write.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Spread {
@@ -30,7 +32,8 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// A number of its domains for messages, for example `1 provider` or `2 values of label 'rack'`.
+    /// A number of its domains for messages, for example `1 provider` or
+    /// `2 values of label 'rack'`.
     #[must_use]
     pub fn counted(&self, domains: usize) -> String {
         let plural = if domains == 1 { "" } else { "s" };

@@ -1,10 +1,12 @@
-//! Decides whether a share of a workload may run a second time for a while, because the member that runs it is silent.
+//! Decides whether a share of a workload may run a second time for a while, because the member that
+//! runs it is silent.
 
 use super::{Manifest, ManifestId, Mode, SurgeWhen, WorkloadSpec};
 
 impl WorkloadSpec {
-    /// Whether it may surge while a member is silent: it is `Divided`, its author allows it, and each object is either harmless as a second
-    /// instance or runs in one member only ([`tasks`](Self::tasks)). The pods of a custom kind are unknown.
+    /// Whether it may surge while a member is silent: it is `Divided`, its author allows it, and
+    /// each object is either harmless as a second instance or runs in one member only
+    /// ([`tasks`](Self::tasks)). The pods of a custom kind are unknown.
     #[must_use]
     pub fn may_surge(&self) -> bool {
         self.placement.mode == Mode::Divided

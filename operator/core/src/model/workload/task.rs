@@ -3,8 +3,8 @@
 use super::{Manifest, ManifestId, Mode, WorkloadSpec};
 
 impl WorkloadSpec {
-    /// The jobs and pods beside objects whose replicas are divided, and the parts of jobs. Where nothing is divided, a workload is
-    /// placed whole.
+    /// The jobs and pods beside objects whose replicas are divided, and the parts of jobs. Where
+    /// nothing is divided, a workload is placed whole.
     #[must_use]
     pub fn tasks(&self) -> Vec<ManifestId> {
         let is_divided = |it: &Manifest| it.is_scalable() || it.part_of().is_some();
@@ -27,7 +27,8 @@ impl WorkloadSpec {
 }
 
 impl Manifest {
-    /// Whether it must not begin a second time, whatever became of the first: a Job that is not suspended and allows no retry.
+    /// Whether it must not begin a second time, whatever became of the first: a Job that is not
+    /// suspended and allows no retry.
     pub(crate) fn is_tried_once(&self) -> bool {
         let of = |field: &str| self.object().pointer(&format!("/spec/{field}"));
         let is_job = self.group_kind().is_job();

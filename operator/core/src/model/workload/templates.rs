@@ -8,13 +8,15 @@ use crate::json::Json;
 /// The pods of one template.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Template {
-    /// The JSON pointer to their specification. A `TrainJob` has nothing there: its template is in the host's runtime.
+    /// The JSON pointer to their specification. A `TrainJob` has nothing there: its template is in
+    /// the host's runtime.
     pub(super) pointer: String,
     /// Their number in a job, or in one replica of a `LeaderWorkerSet`.
     pub(super) pods: u32,
 }
 
-/// The templates of an object, and the JSON pointers to its counts that are no whole numbers from 0.
+/// The templates of an object, and the JSON pointers to its counts that are no whole numbers
+/// from 0.
 #[derive(Default)]
 pub(super) struct Templates {
     pub(super) found: Vec<Template>,

@@ -42,8 +42,9 @@ pub(crate) struct Slot {
     pub(crate) until: i64,
 }
 
-/// When an entry comes. The crontab is that of a clock that is never put forward or back: the library would not find its way past an hour of
-/// which only a half is repeated, as every April on Lord Howe Island.
+/// When an entry comes. The crontab is that of a clock that is never put forward or back: the
+/// library would not find its way past an hour of which only a half is repeated, as every April on
+/// Lord Howe Island.
 struct Times {
     clock: Schedule,
     zone: TimeZone,
@@ -108,8 +109,8 @@ impl WorkloadSpec {
         })
     }
 
-    /// Builds may differ in the schedules that they can read, and machines in the time zones that they know. So only the author's operator
-    /// reads them before they are in the ledger.
+    /// Builds may differ in the schedules that they can read, and machines in the time zones that
+    /// they know. So only the author's operator reads them before they are in the ledger.
     pub(super) fn check_schedules(&self) -> Result<(), SpecError> {
         let times = &self.placement.replicas_at;
         check_items(
@@ -127,7 +128,8 @@ impl WorkloadSpec {
         Some(most.max(self.placement.replicas.unwrap_or(0)))
     }
 
-    /// The timetable's slot at `time`, in seconds since 1970. An entry that this build cannot parse is ignored.
+    /// The timetable's slot at `time`, in seconds since 1970. An entry that this build cannot parse
+    /// is ignored.
     pub(crate) fn slot_at(&self, time: i64) -> Slot {
         let (mut from, mut until, mut replicas) = (i64::MIN, i64::MAX, None);
         for at in &self.placement.replicas_at {
@@ -147,8 +149,8 @@ impl WorkloadSpec {
 }
 
 impl Times {
-    /// The first match after `time`. A repeated local time matches once, and a skipped local time not at all, which in some zone may be
-    /// every time.
+    /// The first match after `time`. A repeated local time matches once, and a skipped local time
+    /// not at all, which in some zone may be every time.
     fn next(&self, time: i64) -> Option<i64> {
         let mut shown = self.zone.to_datetime(Timestamp::from_second(time).ok()?);
         loop {
@@ -169,7 +171,8 @@ impl Times {
         }
     }
 
-    /// The last time up to `time`: the library only looks ahead, so it is asked about ever later beginnings.
+    /// The last time up to `time`: the library only looks ahead, so it is asked about ever later
+    /// beginnings.
     fn last(&self, time: i64) -> Option<i64> {
         let comes = |begin| self.next(begin).filter(|next| *next <= time);
         let (mut early, mut late) = (time - LONGEST, time);

@@ -8,8 +8,9 @@ use super::{Manifest, ManifestId, Mode, Runs, SpecError, WorkloadSpec};
 pub const DIVIDE_ANNOTATION: &str = "hanse.dev/divide";
 
 impl WorkloadSpec {
-    /// The objects whose replicas one member runs together. Unless their author says otherwise these are the `StatefulSet`s: each
-    /// of their pods has a name by which the others find it, and two members would both begin with the first.
+    /// The objects whose replicas one member runs together. Unless their author says otherwise
+    /// these are the `StatefulSet`s: each of their pods has a name by which the others find it, and
+    /// two members would both begin with the first.
     #[must_use]
     pub fn kept_together(&self) -> BTreeSet<ManifestId> {
         if self.placement.mode != Mode::Divided {

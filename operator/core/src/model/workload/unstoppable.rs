@@ -1,5 +1,6 @@
-//! Finds the containers that their fence may be unable to stop. On a node with `AppArmor`, a process may signal only the processes of its
-//! own profile, and a privileged container has no profile.
+//! Finds the containers that their fence may be unable to stop. On a node with `AppArmor`, a
+//! process may signal only the processes of its own profile, and a privileged container has no
+//! profile.
 
 use serde_json::Value;
 
@@ -38,7 +39,8 @@ impl<'a> Profile<'a> {
     }
 }
 
-/// The name of the first container in a pod, or in a template of pods, that has another profile than its fence.
+/// The name of the first container in a pod, or in a template of pods, that has another profile
+/// than its fence.
 fn in_pod(pod: &Value) -> Option<&str> {
     let of_fence = Profile::in_field(&pod["spec"]).unwrap_or(Profile::RuntimeDefault);
     let mut containers = items(pod, "/spec/initContainers").chain(items(pod, "/spec/containers"));

@@ -1,12 +1,13 @@
-//! The order in which the objects of a workload are applied, and the way in which each object is stopped.
+//! The order in which the objects of a workload are applied, and the way in which each object is
+//! stopped.
 //!
-//! An object is applied after the objects that it refers to. Removal is in reverse order, so that a pod never outlives its `ServiceAccount`
-//! or its `Secret`.
+//! An object is applied after the objects that it refers to. Removal is in reverse order, so that a
+//! pod never outlives its `ServiceAccount` or its `Secret`.
 
 use super::{Manifest, SpecError, Stop};
 
-/// The annotation of a manifest that puts it into another wave than that of its kind, and makes later waves wait until
-/// it is ready.
+/// The annotation of a manifest that puts it into another wave than that of its kind, and makes
+/// later waves wait until it is ready.
 pub const WAVE_ANNOTATION: &str = "hanse.dev/wave";
 
 /// The annotation of a manifest of a custom kind that says how it is stopped.

@@ -1,7 +1,7 @@
 //! Each member's placements and removals as one digest, and the Merkle tree of these digests.
 //!
-//! The tree follows RFC 6962, 2.1, with the members ordered by name. A leaf begins with 0 and a node with 1, so neither can pass for the
-//! other.
+//! The tree follows RFC 6962, 2.1, with the members ordered by name. A leaf begins with 0 and a
+//! node with 1, so neither can pass for the other.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,8 @@ use crate::{
     state::{Removal, State},
 };
 
-/// The SHA-256 of `rows` as JSON, each on a line. Their types have string keys and no fallible serialisers.
+/// The SHA-256 of `rows` as JSON, each on a line. Their types have string keys and no fallible
+/// serialisers.
 fn digest(rows: impl Iterator<Item = impl Serialize>) -> Digest {
     let mut hash = Sha256::new();
     for row in rows {
@@ -36,8 +37,8 @@ pub(super) fn members<'a>(
     digest(rows)
 }
 
-/// The digest of a member's placements and removals. It covers only fields that every build has: members and voters may run different
-/// versions.
+/// The digest of a member's placements and removals. It covers only fields that every build has:
+/// members and voters may run different versions.
 pub(super) fn assignment(
     placements: &OrdMap<WorkloadKey, Arc<AssignedPlacement>>,
     removals: &OrdMap<WorkloadKey, Removal>,
@@ -61,7 +62,8 @@ pub struct Assignments {
 }
 
 impl Assignments {
-    /// The tree of `state`. Recomputes only the members whose assignments changed since the last state.
+    /// The tree of `state`. Recomputes only the members whose assignments changed since the last
+    /// state.
     pub fn of(&mut self, state: &Arc<State>) -> Tree {
         let start = State::default();
         let last = self.state.replace(state.clone());

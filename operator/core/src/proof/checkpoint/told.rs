@@ -11,7 +11,8 @@ use crate::{
 /// The result of comparing a member's slices with a checkpoint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Told {
-    /// Too much changed around that entry, or the slices from then are not here: another checkpoint has to show it.
+    /// Too much changed around that entry, or the slices from then are not here: another checkpoint
+    /// has to show it.
     #[default]
     Unknown,
     /// This member's assignment and the list of members match the checkpoint.
@@ -22,11 +23,11 @@ pub enum Told {
     OtherAssignment,
 }
 
-/// Compares the slices of `member` with `checkpoint`, in which `path` leads to its assignment. `slices` are the last that it received on
-/// one stream, oldest first.
+/// Compares the slices of `member` with `checkpoint`, in which `path` leads to its assignment.
+/// `slices` are the last that it received on one stream, oldest first.
 ///
-/// A slice follows each change, but not each entry. So the slices before and after the checkpoint count: if they are equal, they show the
-/// state at that entry.
+/// A slice follows each change, but not each entry. So the slices before and after the checkpoint
+/// count: if they are equal, they show the state at that entry.
 #[must_use]
 pub fn told(
     checkpoint: &Checkpoint,

@@ -1,4 +1,5 @@
-//! Reads a container's log in pages. The client holds the [`Cursor`]s, so a lost response or a new leader costs only a retry.
+//! Reads a container's log in pages. The client holds the [`Cursor`]s, so a lost response or a new
+//! leader costs only a retry.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 /// A longer line is truncated.
 pub const MAX_LINE_BYTES: usize = 16 * 1024;
 
-/// Stdout and stderr get their timestamps separately, so a later line may have an earlier time. A page reads back this far, in seconds.
+/// Stdout and stderr get their timestamps separately, so a later line may have an earlier time. A
+/// page reads back this far, in seconds.
 const REORDERING: i64 = 1;
 
 /// The options of `kubectl logs`, and the position in each log.
@@ -33,7 +35,8 @@ pub struct LogQuery {
     pub cursors: BTreeMap<String, Cursor>,
 }
 
-/// A position in a container's log: just after the line number `repeats` among the lines with `time`.
+/// A position in a container's log: just after the line number `repeats` among the lines with
+/// `time`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Cursor {
@@ -118,7 +121,8 @@ impl LogReader {
         }
     }
 
-    /// Takes the next line of a log with timestamps. The error is a line without a timestamp, which is a message of the kubelet.
+    /// Takes the next line of a log with timestamps. The error is a line without a timestamp, which
+    /// is a message of the kubelet.
     pub fn push(&mut self, line: String) -> Result<(), String> {
         let stamp = line
             .split(' ')
@@ -142,7 +146,8 @@ impl LogReader {
             return Ok(());
         }
         let bytes = serde_json::to_string(&line).map_or(0, |json| json.len());
-        // Until the cursor is found, the kept lines may still be dropped, so the page cannot end within the reach of reordering.
+        // Until the cursor is found, the kept lines may still be dropped, so the page cannot end
+        // within the reach of reordering.
         let may_end = self.is_past_start
             || self.start.repeats == 0
             || time / 1_000_000_000 > self.start.time / 1_000_000_000 + REORDERING;
@@ -157,7 +162,8 @@ impl LogReader {
         Ok(())
     }
 
-    /// Whether the line at the cursor is gone, as after a rotation of the log file, so that lines may be missing.
+    /// Whether the line at the cursor is gone, as after a rotation of the log file, so that lines
+    /// may be missing.
     #[must_use]
     pub fn has_gap(&self) -> bool {
         !self.is_past_start && self.start.repeats > 0 && !self.lines.is_empty()
@@ -191,7 +197,8 @@ mod tests {
     proptest! {
         #[test]
         fn pages_neither_lose_nor_repeat_a_line(
-            // The time since the last line, and how much earlier this line was stamped. Many lines share a time.
+            // The time since the last line, and how much earlier this line was stamped. Many lines
+            // share a time.
             gaps in prop::collection::vec((0_i64..4, 0_i64..3), 1..60),
             polls in prop::collection::vec((0_usize..9, 1_usize..300), 0..30),
         ) {

@@ -11,8 +11,8 @@ use crate::{
     model::fields::{self, items},
 };
 
-/// The longest chain of owners between a pod and a manifest: a `LeaderWorkerSet`, its `StatefulSet`, a leader, and the `StatefulSet` of
-/// the workers.
+/// The longest chain of owners between a pod and a manifest: a `LeaderWorkerSet`, its
+/// `StatefulSet`, a leader, and the `StatefulSet` of the workers.
 const MAX_OWNERS: usize = 4;
 
 fn text(object: &Value, pointer: &str) -> String {
@@ -23,7 +23,8 @@ fn number(value: &Value) -> u32 {
     u32::try_from(value.as_u64().unwrap_or(0)).unwrap_or(u32::MAX)
 }
 
-/// The objects that belong to a workload, by UID. Labels do not count: a guest's selector could match the pods of its host.
+/// The objects that belong to a workload, by UID. Labels do not count: a guest's selector could
+/// match the pods of its host.
 #[derive(Debug, Default)]
 pub struct Ownership {
     roots: BTreeSet<String>,
@@ -144,7 +145,8 @@ pub struct Container {
 }
 
 impl LogQuery {
-    /// The selected containers of a `Pod`. As with kubectl, the default is the container in an annotation, or else the first.
+    /// The selected containers of a `Pod`. As with kubectl, the default is the container in an
+    /// annotation, or else the first.
     #[must_use]
     pub fn containers_of(&self, pod: &Value) -> Vec<Container> {
         let pod_name = text(pod, "/metadata/name");

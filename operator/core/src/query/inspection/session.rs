@@ -1,4 +1,5 @@
-//! A shell or a tunnel into one pod. Towards the user's `kubectl`, the host acts as an API server that has only this pod.
+//! A shell or a tunnel into one pod. Towards the user's `kubectl`, the host acts as an API server
+//! that has only this pod.
 //!
 //! ```text
 //!  kubectl ─► plugin ─► own API server ─► own operator ─► voter ◄─ host ─► host's API server
@@ -36,7 +37,8 @@ impl Meeting {
         Self { voter, id }
     }
 
-    /// The proof that the member with `key` has chosen this meeting. Its operators take only such a plugin to the voter.
+    /// The proof that the member with `key` has chosen this meeting. Its operators take only such a
+    /// plugin to the voter.
     #[must_use]
     pub fn ticket(&self, key: &PrivateKey) -> Digest {
         let parts = [
@@ -87,7 +89,8 @@ impl PodCredentials {
         }
     }
 
-    /// An argument of `kubectl port-forward` with the pod's port in place of the Service's; `None` if the Service lacks that port.
+    /// An argument of `kubectl port-forward` with the pod's port in place of the Service's; `None`
+    /// if the Service lacks that port.
     #[must_use]
     pub fn to_pod_port(&self, argument: &str) -> Option<String> {
         if self.service_ports.is_empty() {

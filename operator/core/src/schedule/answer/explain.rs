@@ -76,7 +76,8 @@ pub struct Verdict {
     /// Its share, and the reason for that placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<(Share, String)>,
-    /// The reason and the message of the first filter that excludes it; `None` if it may host the workload.
+    /// The reason and the message of the first filter that excludes it; `None` if it may host the
+    /// workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excluded: Option<(String, String)>,
 }

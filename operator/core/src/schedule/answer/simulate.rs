@@ -5,10 +5,11 @@
 //!                                        └────────────────────── compare ◄────────────────────────────────────┘
 //! ```
 //!
-//! In `simulate/`: `world`, the copy and its planner; `outcome`, the result of a simulation; `forecast`, the loss of every failure domain in turn.
+//! In `simulate/`: `world`, the copy and its planner; `outcome`, the result of a simulation;
+//! `forecast`, the loss of every failure domain in turn.
 //!
-//! A copy of the state is cheap, and nothing here reaches the ledger. A simulation shows the end of a failover: lost members have stopped,
-//! and all other members have completed their removals.
+//! A copy of the state is cheap, and nothing here reaches the ledger. A simulation shows the end of
+//! a failover: lost members have stopped, and all other members have completed their removals.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -104,9 +105,11 @@ pub struct Simulation {
     /// Too few voters would be left: nothing moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_quorum: Option<Gap>,
-    /// The workloads that run elsewhere, do not run, or survive or cost something else than before, at most 500.
+    /// The workloads that run elsewhere, do not run, or survive or cost something else than before,
+    /// at most 500.
     pub workloads: BTreeMap<WorkloadKey, Difference>,
-    /// The hourly price of these workloads before and after. A workload counts only if both its prices are known.
+    /// The hourly price of these workloads before and after. A workload counts only if both its
+    /// prices are known.
     #[serde(default)]
     pub price: (Price, Price),
     /// How many others of this owner there are.
@@ -190,7 +193,8 @@ pub fn simulate(
     Ok(simulation)
 }
 
-/// The state after this workload is put at `home` and placed, and why it is not fully placed. Other workloads do not move.
+/// The state after this workload is put at `home` and placed, and why it is not fully placed. Other
+/// workloads do not move.
 pub(crate) fn suppose_put(
     state: &State,
     soft: SoftState<'_>,

@@ -1,7 +1,9 @@
 //! The moment at which a workload leaves a drained member.
 //!
-//! A `Divided` workload leaves once other members run all its replicas; until then those members run its replicas in addition to their own. A `Duplicated` workload leaves once
-//! another copy is ready, if another copy exists. Any other workload leaves at once: a `Single` must stop before its successor starts.
+//! A `Divided` workload leaves once other members run all its replicas; until then those members
+//! run its replicas in addition to their own. A `Duplicated` workload leaves once another copy is
+//! ready, if another copy exists. Any other workload leaves at once: a `Single` must stop before
+//! its successor starts.
 
 use super::view::PlanView;
 use crate::{
@@ -10,7 +12,8 @@ use crate::{
     workload::{Mode, Share},
 };
 
-/// Whether the workload may leave its drained hosts now. `counts` are the replicas that it asks for.
+/// Whether the workload may leave its drained hosts now. `counts` are the replicas that it asks
+/// for.
 pub(crate) fn may_leave(
     view: &PlanView<'_>,
     key: &WorkloadKey,
@@ -41,7 +44,8 @@ pub(crate) fn may_leave(
     let mut elsewhere = Vec::new();
     for (name, row) in others {
         if is_serving(name) {
-            // Every host must be ready: with a surplus, the next division may take replicas from any of them.
+            // Every host must be ready: with a surplus, the next division may take replicas from
+            // any of them.
             if !view.is_reported_ready(key, name) {
                 return false;
             }

@@ -24,7 +24,8 @@ pub(crate) fn full_members<'a>(context: &WorkloadContext<'a>) -> BTreeSet<&'a Me
         .collect()
 }
 
-/// The workload's own findings, with `full` members excluded; `None` if the shared findings of its needs apply.
+/// The workload's own findings, with `full` members excluded; `None` if the shared findings of its
+/// needs apply.
 pub(crate) fn own(context: &WorkloadContext<'_>, full: &BTreeSet<&MemberName>) -> Option<Findings> {
     let verdicts = &context.verdicts;
     if full.is_empty() && !verdicts.differ_from_candidates() {

@@ -1,4 +1,5 @@
-//! The filters' results that hold for one workload alone, because members host it, still remove it, or refused it.
+//! The filters' results that hold for one workload alone, because members host it, still remove it,
+//! or refused it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

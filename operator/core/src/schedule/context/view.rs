@@ -17,7 +17,8 @@ use crate::{
 pub(crate) struct PlanView<'a> {
     pub(crate) state: &'a State,
     pub(crate) soft: &'a SoftState<'a>,
-    /// The members that their owners drain, and the member that a drill drains of the planned workload.
+    /// The members that their owners drain, and the member that a drill drains of the planned
+    /// workload.
     pub(crate) drained: &'a BTreeSet<MemberName>,
     /// Members by their number of placements, this plan's included.
     pub(crate) order: &'a LoadOrder,
@@ -55,7 +56,8 @@ impl<'a> PlanView<'a> {
         !self.is_away(name) && !self.soft.unheard.contains(name)
     }
 
-    /// Whether a host reports its current placement as ready. True in a simulation, which has no reports.
+    /// Whether a host reports its current placement as ready. True in a simulation, which has no
+    /// reports.
     pub(crate) fn is_reported_ready(&self, key: &WorkloadKey, host: &MemberName) -> bool {
         let Some(reports) = self.soft.reports else {
             return true;

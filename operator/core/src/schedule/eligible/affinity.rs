@@ -1,7 +1,9 @@
-//! Workloads that must run beside other workloads, or must avoid them (`placement.together`, `placement.apart`).
+//! Workloads that must run beside other workloads, or must avoid them (`placement.together`,
+//! `placement.apart`).
 //!
-//! The workload with the rule gives way, and the named workload is placed as if it were alone. If workloads name each other in a cycle,
-//! later names give way, whichever workload has the rule. So the workload with the first name stays, and the other workloads settle after it.
+//! The workload with the rule gives way, and the named workload is placed as if it were alone. If
+//! workloads name each other in a cycle, later names give way, whichever workload has the rule. So
+//! the workload with the first name stays, and the other workloads settle after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +20,8 @@ pub(crate) const NOT_TOGETHER: &str = "NotTogether";
 /// The exclusion reason for `placement.apart`.
 const NOT_APART: &str = "NotApart";
 
-/// The most workloads visited in the search for a cycle. The workloads of a larger cycle may all wait for each other.
+/// The most workloads visited in the search for a cycle. The workloads of a larger cycle may all
+/// wait for each other.
 const MAX_CIRCLE: usize = 64;
 
 /// The limits that the placements of other workloads set for one workload.

@@ -1,4 +1,5 @@
-//! The members that may host workloads of the same needs, and the reason for the exclusion of each other member.
+//! The members that may host workloads of the same needs, and the reason for the exclusion of each
+//! other member.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,8 @@ use crate::{
     state::{Member, State},
 };
 
-/// The filters' result for each member, for a workload that the member neither hosts nor still removes.
+/// The filters' result for each member, for a workload that the member neither hosts nor still
+/// removes.
 #[derive(Debug)]
 pub(crate) struct Candidates {
     needs: Needs,
@@ -104,7 +106,8 @@ impl Candidates {
         exclusion.map_or_else(String::new, |exclusion| exclusion.message)
     }
 
-    /// The first `count` candidates that `wanted` accepts: the owner's own members before guests', each by load.
+    /// The first `count` candidates that `wanted` accepts: the owner's own members before guests',
+    /// each by load.
     pub(crate) fn first(
         &self,
         count: usize,

@@ -11,8 +11,8 @@ use crate::{
     state::Member,
 };
 
-/// The expression, compiled once for all members; or why it cannot be compiled: the author's operator may be another build than the
-/// leader's.
+/// The expression, compiled once for all members; or why it cannot be compiled: the author's
+/// operator may be another build than the leader's.
 #[derive(Debug)]
 pub(crate) struct Condition(Result<Expression, String>);
 

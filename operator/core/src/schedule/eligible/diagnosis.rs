@@ -1,4 +1,5 @@
-//! The planner's findings: the excluded members with their reasons, and the failures that a workload survives.
+//! The planner's findings: the excluded members with their reasons, and the failures that a
+//! workload survives.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -89,7 +90,8 @@ impl Exclusions {
 pub struct Findings {
     /// The members ruled out.
     pub excluded: Exclusions,
-    /// The largest kind of failure domain of which a workload survives the loss of any one; `None` if not even that of a cluster.
+    /// The largest kind of failure domain of which a workload survives the loss of any one; `None`
+    /// if not even that of a cluster.
     pub survives: Option<FailureDomain>,
     /// The obstacle to surviving the loss of a larger domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]

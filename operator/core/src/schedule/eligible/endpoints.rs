@@ -1,8 +1,10 @@
 //! Keeps replicas in the hosts that reach each Service of their workload.
 //!
-//! The backend that fits into the fewest hosts, the anchor, is divided first. Each other backend gets at least one replica in each of the
-//! anchor's hosts, so these hosts have all Services. Other hosts get replicas only if their gateway reaches such a host. A Service that
-//! gateways cannot stand in for still needs an endpoint beside all replicas: its backend, the local anchor, is divided second.
+//! The backend that fits into the fewest hosts, the anchor, is divided first. Each other backend
+//! gets at least one replica in each of the anchor's hosts, so these hosts have all Services. Other
+//! hosts get replicas only if their gateway reaches such a host. A Service that gateways cannot
+//! stand in for still needs an endpoint beside all replicas: its backend, the local anchor, is
+//! divided second.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +20,15 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct Endpoints {
     services: Vec<LocalService>,
-    /// The largest backend of each Service, the anchor first. Empty without an edition: then gaps are only reported.
+    /// The largest backend of each Service, the anchor first. Empty without an edition: then gaps
+    /// are only reported.
     backends: Vec<ScaleTarget>,
     /// The backends of the Services that need a local endpoint despite gateways.
     local_backends: BTreeSet<ScaleTarget>,
     /// The Services that a gateway can stand in for.
     forwarded: Vec<String>,
-    /// The possible hosts whose gateway carries this workload's connections; empty unless there are two.
+    /// The possible hosts whose gateway carries this workload's connections; empty unless there are
+    /// two.
     gateways: BTreeSet<MemberName>,
     /// The subset with an address.
     callable: BTreeSet<MemberName>,
@@ -108,7 +112,8 @@ impl Endpoints {
         self.backends.first()
     }
 
-    /// The first backend beside which all replicas have to run. It is the anchor where no gateways help.
+    /// The first backend beside which all replicas have to run. It is the anchor where no gateways
+    /// help.
     pub(crate) fn local_anchor(&self) -> Option<&ScaleTarget> {
         self.backends.iter().find(|it| self.is_local_backend(it))
     }
@@ -186,7 +191,8 @@ impl Endpoints {
     }
 }
 
-/// Whether the grant under which `member` would host the workload includes the gateway, for the namespace that the gateway serves.
+/// Whether the grant under which `member` would host the workload includes the gateway, for the
+/// namespace that the gateway serves.
 pub(crate) fn grants_gateway(
     member: &Member,
     key: &WorkloadKey,
@@ -199,7 +205,8 @@ pub(crate) fn grants_gateway(
         })
 }
 
-/// Moves one replica to each of the `required` hosts that has none, from the host that can spare the most.
+/// Moves one replica to each of the `required` hosts that has none, from the host that can spare
+/// the most.
 pub(crate) fn cover(replicas: &mut BTreeMap<MemberName, u32>, required: &BTreeSet<MemberName>) {
     for host in required {
         if replicas.get(host) != Some(&0) {

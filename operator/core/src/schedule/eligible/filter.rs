@@ -59,8 +59,8 @@ pub(crate) const DRAINED: &str = "Drained";
 
 type Filter = fn(&FilterInput<'_>) -> Option<Exclusion>;
 
-/// The chain is the specification of when a member may host a workload. The most certain reasons come first: a
-/// lost member's labels do not matter.
+/// The chain is the specification of when a member may host a workload. The most certain reasons
+/// come first: a lost member's labels do not matter.
 const CHAIN: &[Filter] = &[
     // Revoked: for good.
     not_revoked,
@@ -230,7 +230,8 @@ fn pods_admitted(input: &FilterInput<'_>) -> Option<Exclusion> {
     ))
 }
 
-/// A running share stays after a kind is no longer served, until its host refuses it: its other objects may be healthy.
+/// A running share stays after a kind is no longer served, until its host refuses it: its other
+/// objects may be healthy.
 fn kinds_served(input: &FilterInput<'_>) -> Option<Exclusion> {
     let served = input.member.kinds.as_ref()?;
     if input.placed.is_some_and(|share| !share.is_refused) {
@@ -251,7 +252,8 @@ fn kinds_served(input: &FilterInput<'_>) -> Option<Exclusion> {
     Some(Exclusion::new("KindNotServed", &objection?))
 }
 
-/// A share stays where the rights were withdrawn: that operator could not remove it either. It moves once the host refuses it.
+/// A share stays where the rights were withdrawn: that operator could not remove it either. It
+/// moves once the host refuses it.
 fn kinds_permitted(input: &FilterInput<'_>) -> Option<Exclusion> {
     let forbidden = input.member.forbidden_kinds.as_ref()?;
     if input.placed.is_some_and(|share| !share.is_refused) {

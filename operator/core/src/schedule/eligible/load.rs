@@ -7,12 +7,14 @@ use crate::{
     state::State,
 };
 
-/// Members by how many placements they have, then by name, so that the order is total and the same everywhere.
+/// Members by how many placements they have, then by name, so that the order is total and the same
+/// everywhere.
 type ByLoad = BTreeSet<(usize, MemberName)>;
 
 /// All members by load, and each owner's members by load.
 ///
-/// A plan's placements count at once, so that a batch of new workloads does not all go to the same member.
+/// A plan's placements count at once, so that a batch of new workloads does not all go to the same
+/// member.
 #[derive(Debug, Default)]
 pub(crate) struct LoadOrder {
     load: BTreeMap<MemberName, (OwnerName, usize)>,
@@ -78,7 +80,8 @@ impl LoadOrder {
         self.load.get(member).map_or(0, |(_, load)| *load)
     }
 
-    /// The first `count` of `members` that `wanted` accepts, in order. With an owner, all of `members` are of that owner.
+    /// The first `count` of `members` that `wanted` accepts, in order. With an owner, all of
+    /// `members` are of that owner.
     pub(crate) fn first(
         &self,
         count: usize,

@@ -1,4 +1,5 @@
-//! A workload's requirements of its hosts. Workloads with the same needs have the same candidates, and are filtered once.
+//! A workload's requirements of its hosts. Workloads with the same needs have the same candidates,
+//! and are filtered once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,8 +97,9 @@ impl Needs {
         member.attributes.prices.of(self.priced.as_ref()?)
     }
 
-    /// The rank of a member that has `images` by each preference; lower is better. Weighted preferences give one combined rank. `cheapest`
-    /// is the lowest price of a replica among the candidates.
+    /// The rank of a member that has `images` by each preference; lower is better. Weighted
+    /// preferences give one combined rank. `cheapest` is the lowest price of a replica among the
+    /// candidates.
     pub(crate) fn preference(
         &self,
         name: &MemberName,
@@ -135,7 +137,8 @@ impl Needs {
         (sum > 0).then(|| sum.into())
     }
 
-    /// How well a member of which the preferences say this meets them, from 0 to 100; `None` if they have no weights.
+    /// How well a member of which the preferences say this meets them, from 0 to 100; `None` if
+    /// they have no weights.
     pub(crate) fn score(&self, preference: &[u64]) -> Option<u64> {
         let lacks = preference.first().filter(|_| self.weight().is_some())?;
         Some((WHOLE - lacks) * 100 / WHOLE)

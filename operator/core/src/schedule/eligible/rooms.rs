@@ -1,4 +1,5 @@
-//! The free capacity of each member: the capacity in its last report, minus the placements since that report.
+//! The free capacity of each member: the capacity in its last report, minus the placements since
+//! that report.
 
 use std::{
     borrow::Cow,
@@ -17,8 +18,9 @@ use crate::{
 
 /// The rooms of the members that report their capacity.
 ///
-/// A placement takes room from when it is planned: otherwise many workloads that come together would all go where there was
-/// room for one. It is in the member's own measure once the member says that this covers it.
+/// A placement takes room from when it is planned: otherwise many workloads that come together
+/// would all go where there was room for one. It is in the member's own measure once the member
+/// says that this covers it.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
     reported: Capacities,
@@ -43,8 +45,9 @@ struct Recent {
     namespace: Option<HostNamespace>,
 }
 
-/// The namespace to which the objects of a workload go in `member`; `None` if it does not consent to it, or if there are no quotas: neither
-/// any that the member reports, nor any that it sets for guests.
+/// The namespace to which the objects of a workload go in `member`; `None` if it does not consent
+/// to it, or if there are no quotas: neither any that the member reports, nor any that it sets for
+/// guests.
 fn namespace_in(
     member: &MemberName,
     key: &WorkloadKey,
@@ -134,7 +137,8 @@ impl Rooms {
         }
     }
 
-    /// Begins a plan. Returns whether any room is another than at the end of the last one, or in the course of it.
+    /// Begins a plan. Returns whether any room is another than at the end of the last one, or in
+    /// the course of it.
     pub(crate) fn begin_plan(&mut self) -> bool {
         let mut changed = !std::mem::take(&mut self.planned).is_empty();
         for name in std::mem::take(&mut self.stale) {

@@ -1,4 +1,6 @@
-//! Finds the kinds of failure domain whose loss a workload survives. After the loss of any one domain of such a kind, a member is left that may host the workload, and a quorum is left that can decide the failover.
+//! Finds the kinds of failure domain whose loss a workload survives. After the loss of any one
+//! domain of such a kind, a member is left that may host the workload, and a quorum is left that
+//! can decide the failover.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +26,8 @@ pub(crate) struct Domain<'a> {
 }
 
 impl<'a> Domain<'a> {
-    /// The domain of a kind that a member is in. A region or provider that is not given is a domain of its own.
+    /// The domain of a kind that a member is in. A region or provider that is not given is a domain
+    /// of its own.
     pub(crate) fn of(kind: FailureDomain, name: &'a MemberName, member: &'a Member) -> Self {
         let label = member.label(name, kind.label());
         let kind = label.map_or(FailureDomain::Cluster, |_| kind);

@@ -1,14 +1,16 @@
-//! Autoscaler limits follow use: an autoscaler at its limit gets a part of the unused headroom in other members.
+//! Autoscaler limits follow use: an autoscaler at its limit gets a part of the unused headroom in
+//! other members.
 //!
 //! ```text
 //!  rows, reports ─► Headroom::note (hosts at their limit, hosts far below it) ─► judge, after PATIENCE ─► Observations ─► limits divided anew
 //! ```
 //!
-//! - The limits always add up to `maxReplicas`. A member gives away at most half of its unused headroom, so that it can still grow at once.
-//!   It regains headroom in the same way.
-//! - Only a member whose replicas are all ready gains headroom: a higher limit does not help pods that wait for a node. Such pods count as
-//!   unused headroom.
-//! - This needs a workload with exactly one autoscaler: hosts do not report on several autoscalers separately.
+//! - The limits always add up to `maxReplicas`. A member gives away at most half of its unused
+//!   headroom, so that it can still grow at once. It regains headroom in the same way.
+//! - Only a member whose replicas are all ready gains headroom: a higher limit does not help pods
+//!   that wait for a node. Such pods count as unused headroom.
+//! - This needs a workload with exactly one autoscaler: hosts do not report on several autoscalers
+//!   separately.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,8 +26,8 @@ use crate::{
     workload::{Autoscaler, Mode, ScaleTarget},
 };
 
-/// For how long one is at its limit before others give some away: an autoscaler decides every 15 s, and its first answer to a
-/// peak may be its last.
+/// For how long one is at its limit before others give some away: an autoscaler decides every 15 s,
+/// and its first answer to a peak may be its last.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The workloads whose limits should be divided again.

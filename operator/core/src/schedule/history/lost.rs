@@ -1,4 +1,5 @@
-//! Members that are lost and may come back: a lost member keeps its share for the time `failover.after`.
+//! Members that are lost and may come back: a lost member keeps its share for the time
+//! `failover.after`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +12,8 @@ use crate::{
     state::{Lease, Workload},
 };
 
-/// When each member was lost, on the leader's monotonic clock. Kept only while any workload waits for lost members.
+/// When each member was lost, on the leader's monotonic clock. Kept only while any workload waits
+/// for lost members.
 #[derive(Debug, Default)]
 pub(crate) struct LostMembers {
     waiting: BTreeSet<WorkloadKey>,

@@ -12,15 +12,16 @@ use crate::{
     workload::{Mode, WorkloadSpec},
 };
 
-/// How long a member that refused a share gets no other share of that workload. A port or a quota may well have changed by then, and no
-/// user has to intervene.
+/// How long a member that refused a share gets no other share of that workload. A port or a quota
+/// may well have changed by then, and no user has to intervene.
 pub const AVOIDED_FOR: Duration = Duration::from_mins(10);
 
 /// The conclusions for all workloads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observations {
     about: BTreeMap<WorkloadKey, WorkloadObservations>,
-    /// The members that have been healthy for long enough to receive replicas by a rebalance. Empty unless a workload rebalances.
+    /// The members that have been healthy for long enough to receive replicas by a rebalance. Empty
+    /// unless a workload rebalances.
     settled: BTreeSet<MemberName>,
 }
 
@@ -128,7 +129,8 @@ impl Observations {
         self.get(key)?.wanted
     }
 
-    /// The member that a drill drains of this workload alone. A primary is asked for a handover instead, so that it stays a follower.
+    /// The member that a drill drains of this workload alone. A primary is asked for a handover
+    /// instead, so that it stays a follower.
     pub(crate) fn drained_by_drill(
         &self,
         key: &WorkloadKey,

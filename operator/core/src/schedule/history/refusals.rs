@@ -1,11 +1,16 @@
 //! Refusals: a share that its host cannot apply moves to a member that can.
 //!
-//! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`, if the move ends no needed pod: no pod of the share runs there, or another host is ready with the same generation. The row that removes the share has
-//!   the reason `MemberRefused`.
-//! - A standby (`failover.standby`) that refuses the objects is replaced by another member in the same way.
-//! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or [`AVOIDED_FOR`] is over.
-//! - A running share also stays if an override names its member: the other members do not get the mistake that the override may have.
-//! - A job that waits in its host's Kueue leaves in the same way. It avoids that member only until it runs elsewhere.
+//! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`,
+//!   if the move ends no needed pod: no pod of the share runs there, or another host is ready with
+//!   the same generation. The row that removes the share has the reason `MemberRefused`.
+//! - A standby (`failover.standby`) that refuses the objects is replaced by another member in the
+//!   same way.
+//! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or
+//!   [`AVOIDED_FOR`] is over.
+//! - A running share also stays if an override names its member: the other members do not get the
+//!   mistake that the override may have.
+//! - A job that waits in its host's Kueue leaves in the same way. It avoids that member only until
+//!   it runs elsewhere.
 //! - A share that no member takes stays where it is.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -99,8 +104,9 @@ fn has_left_queue(input: &ObserverInput<'_>, key: &WorkloadKey, member: &MemberN
     })
 }
 
-/// Whether the share can leave without an outage. An edit that every host would refuse must not remove the running generation. Neither must
-/// a mistake in an override for this host, which no other host would report.
+/// Whether the share can leave without an outage. An edit that every host would refuse must not
+/// remove the running generation. Neither must a mistake in an override for this host, which no
+/// other host would report.
 fn loses_nothing(
     input: &ObserverInput<'_>,
     key: &WorkloadKey,

@@ -1,8 +1,13 @@
 //! Returned members: the replicas that other members took over move back after a while.
 //!
-//! Each row records its reason. While a row says that a member was lost or drained, and that member has no share of the workload, other members run its share. Once that member has been healthy without a break for `failover.failback.after`, it is due to get its share back. The planner's module `failback` then moves the replicas.
+//! Each row records its reason. While a row says that a member was lost or drained, and that member
+//! has no share of the workload, other members run its share. Once that member has been healthy
+//! without a break for `failover.failback.after`, it is due to get its share back. The planner's
+//! module `failback` then moves the replicas.
 //!
-//! A workload with `placement.rebalance` needs no such row: each member that has been healthy for [`FAILBACK_AFTER`] may get a share. If the owner has just requested a rebalance, any member may get a share.
+//! A workload with `placement.rebalance` needs no such row: each member that has been healthy for
+//! [`FAILBACK_AFTER`] may get a share. If the owner has just requested a rebalance, any member may
+//! get a share.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +26,8 @@ use crate::{
 /// In seconds.
 const HOUR: i64 = 60 * 60;
 
-/// The members whose replicas run elsewhere, and when each became healthy, on the leader's monotonic clock.
+/// The members whose replicas run elsewhere, and when each became healthy, on the leader's
+/// monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct Returns {
     away: BTreeMap<WorkloadKey, BTreeSet<MemberName>>,
@@ -103,8 +109,9 @@ impl Returns {
     }
 }
 
-/// How many replicas moved for evenness in the hour before `time`, in seconds since 1970. Only the last decisions are known: if all of them
-/// are younger than an hour, there may have been any number.
+/// How many replicas moved for evenness in the hour before `time`, in seconds since 1970. Only the
+/// last decisions are known: if all of them are younger than an hour, there may have been any
+/// number.
 fn moved(decisions: &[Decision], time: i64) -> u32 {
     let since = u64::try_from(time.saturating_sub(HOUR)).unwrap_or(0) * 1_000;
     let recent = decisions.iter().filter(|it| it.time_ms > since);

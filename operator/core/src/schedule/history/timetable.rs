@@ -24,7 +24,8 @@ impl Timetables {
         }
     }
 
-    /// Adds the current replicas. Reads a timetable only if it is new, its slot has ended, or the clock was set back.
+    /// Adds the current replicas. Reads a timetable only if it is new, its slot has ended, or the
+    /// clock was set back.
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         for (key, (_, known)) in &mut self.0 {
             let Some(workload) = input.state.workloads.get(key) else {

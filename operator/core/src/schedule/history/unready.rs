@@ -1,16 +1,20 @@
-//! Replicas that a member does not keep ready, although other members do. The member's nodes have died, or other pods have filled them.
+//! Replicas that a member does not keep ready, although other members do. The member's nodes have
+//! died, or other pods have filled them.
 //!
 //! ```text
 //!  reports ─► Unready::note (replicas that became unready) ─► judge ─► Observations ─► the rest runs elsewhere
 //! capacities ─► (pods that wait for a node) ──────────────────┘
 //! ```
 //!
-//! - A replica is lacking if it was ready at this generation and no longer is, or if its pod finds no node. If an object other than a Job
-//!   has failed permanently, all unready replicas are lacking. A starting replica is not.
+//! - A replica is lacking if it was ready at this generation and no longer is, or if its pod finds
+//!   no node. If an object other than a Job has failed permanently, all unready replicas are
+//!   lacking. A starting replica is not.
 //! - A job is lacking while one of its pods finds no node.
-//! - Replicas that are lacking for `failover.unhealthyAfter` without a break move, if another host is ready with the same generation or
-//!   there is no other host. A workload that fails everywhere stays.
-//! - That member then gets no more replicas of the workload than it had ready, for as long as the planner avoids a member after a refusal.
+//! - Replicas that are lacking for `failover.unhealthyAfter` without a break move, if another host
+//!   is ready with the same generation or there is no other host. A workload that fails everywhere
+//!   stays.
+//! - That member then gets no more replicas of the workload than it had ready, for as long as the
+//!   planner avoids a member after a refusal.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -88,7 +92,8 @@ impl Unready {
             let before = before.get(key, name);
             let before = before.filter(|it| it.generation == generation && !it.rolls_out);
             let mut most = report.ready;
-            // During a rollout the old replicas were ready, and the new replicas are still starting.
+            // During a rollout the old replicas were ready, and the new replicas are still
+            // starting.
             if !report.rolls_out {
                 most = most.max(known.map_or(0, |it| it.most));
                 most = most.max(before.map_or(0, |it| it.ready));

@@ -1,4 +1,5 @@
-//! Chooses the primary and the followers of a workload with `spec.data`. A primary moves only to a member that has its data.
+//! Chooses the primary and the followers of a workload with `spec.data`. A primary moves only to a
+//! member that has its data.
 
 mod quorum;
 
@@ -30,7 +31,8 @@ use crate::{
 /// The exclusions that forbid no copy in a member, and usually pass.
 const PASSING: [&str; 5] = ["LeaseNotHeld", "Cordoned", DRAINED, "Tainted", "NoKey"];
 
-/// The difference between the wall clocks of the leader and a follower that the wait for a last copy allows for.
+/// The difference between the wall clocks of the leader and a follower that the wait for a last
+/// copy allows for.
 const CLOCK_MARGIN: Duration = Duration::from_secs(1);
 
 /// The desired for the primary, and why it is not placed as it should be.
@@ -73,8 +75,8 @@ fn waits_for_room() -> Selection {
     unchanged(Cause::NoRoom.with(reasons::NO_ROOM))
 }
 
-/// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true. A drill never shortens the wait for a
-/// lost primary.
+/// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true.
+/// A drill never shortens the wait for a lost primary.
 fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) -> bool {
     let is_placed = context.placed.contains_key(source);
     let is_asked = match context.drill() {
@@ -110,7 +112,8 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
     ([(member.clone(), wanted)].into(), None)
 }
 
-/// Stops a primary that has to leave its member, if it can serve a follower that is ready to take over.
+/// Stops a primary that has to leave its member, if it can serve a follower that is ready to take
+/// over.
 fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let accepts = accepts_specification(context, source);
@@ -183,8 +186,9 @@ fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
     unchanged(Cause::BetweenHosts.with(waits))
 }
 
-/// Whether a follower has every write of a source that has stopped: its log has reached the source's last position, and its movers have made
-/// a copy for this handover. Only a source of an earlier release reports no position.
+/// Whether a follower has every write of a source that has stopped: its log has reached the
+/// source's last position, and its movers have made a copy for this handover. Only a source of an
+/// earlier release reports no position.
 fn has_last_writes(context: &WorkloadContext<'_>, source: &MemberName, copy: &CopyReport) -> bool {
     let Some(handover) = context.view.state.handover(context.key) else {
         return false;
@@ -217,14 +221,16 @@ fn reason_to_leave(context: &WorkloadContext<'_>, source: &MemberName) -> Reason
     }
 }
 
-/// Starts the very copy that the owner has chosen, and whose loss the owner has accepted. A running source stops first.
+/// Starts the very copy that the owner has chosen, and whose loss the owner has accepted. A running
+/// source stops first.
 fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) -> Selection {
     let Some(chosen) = choice.member.as_ref().or_else(|| successor(context)) else {
         return unchanged(reasons::no_host(context));
     };
     let copy = report_of(context, chosen).unwrap_or_default();
     let as_of_ms = match choice.older {
-        // Once the source has stopped, only a start ends the outage. The mover then names a copy that is gone.
+        // Once the source has stopped, only a start ends the outage. The mover then names a copy
+        // that is gone.
         Some(_) if !context.placed.contains_key(source) => choice.after_ms,
         Some(as_of) => choice
             .after_ms
@@ -278,7 +284,8 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
     (desired, waits)
 }
 
-/// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the loss.
+/// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the
+/// loss.
 fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
     if let Some(waits) = living_source(context, lineage) {
         return unchanged(waits);
@@ -336,8 +343,9 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
     (desired, waits)
 }
 
-/// Why a lost source is not replaced while its mover answers a follower. Without a fence, only its operators could have stopped the
-/// application, and these may be gone. With a fence, the next copy has all writes.
+/// Why a lost source is not replaced while its mover answers a follower. Without a fence, only its
+/// operators could have stopped the application, and these may be gone. With a fence, the next copy
+/// has all writes.
 fn living_source(context: &WorkloadContext<'_>, lineage: &Lineage) -> Option<String> {
     let (state, key, source) = (context.view.state, context.key, &lineage.source);
     if context.view.holds_lease(source)
@@ -362,8 +370,8 @@ fn living_source(context: &WorkloadContext<'_>, lineage: &Lineage) -> Option<Str
         .then(|| format!("{source} is lost: waiting until {follower} has copied its last writes"))
 }
 
-/// The rows that add and remove followers, and whether there are too few. A follower goes only when others have current copies, or when
-/// its member may not hold the data.
+/// The rows that add and remove followers, and whether there are too few. A follower goes only when
+/// others have current copies, or when its member may not hold the data.
 pub(crate) fn follower_rows(
     context: &WorkloadContext<'_>,
     desired: &DesiredShares,
@@ -391,7 +399,8 @@ pub(crate) fn follower_rows(
     let answers = context.view.is_reported_ready(context.key, primary)
         || report_of(context, primary).is_some_and(|own| own.commits_wait)
         || awaits_job(context, primary);
-    // Until a new primary answers, the other followers' reports are about its predecessor, which may have the only other whole copy.
+    // Until a new primary answers, the other followers' reports are about its predecessor, which
+    // may have the only other whole copy.
     let kept = usable
         .get(..wanted)
         .filter(|_| answers && context.view.holds_lease(primary));
@@ -431,7 +440,8 @@ fn awaits_job(context: &WorkloadContext<'_>, primary: &MemberName) -> bool {
         && report.is_some_and(|report| Some(report.epoch) == epoch && report.awaits_job())
 }
 
-/// Whether a follower refuses the workload. A member that a job has left for lack of room keeps its copy.
+/// Whether a follower refuses the workload. A member that a job has left for lack of room keeps its
+/// copy.
 fn refuses_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let reports = context.view.soft.reports;
     let report = reports.and_then(|reports| reports.get(context.key, name));
@@ -485,7 +495,8 @@ fn successor<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
         .or_else(|| context.shortlist.first())
 }
 
-/// A living follower that cannot take over, and whose copy is newer than that of every follower that can.
+/// A living follower that cannot take over, and whose copy is newer than that of every follower
+/// that can.
 fn blocked_follower<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
     let mut living = copies(context).into_iter();
     let (name, _) =
@@ -509,7 +520,8 @@ fn can_take_over(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
         && (confirms_stop || state.is_successor(key, name))
 }
 
-/// The followers with their reports, the newest copy first. A position counts only within its timeline.
+/// The followers with their reports, the newest copy first. A position counts only within its
+/// timeline.
 fn copies<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
     let mut copies: Vec<_> = followers(context)
         .filter_map(|name| Some((name, report_of(context, name)?)))
@@ -558,7 +570,8 @@ fn has_diverged(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     report_of(context, name).is_some_and(|copy| copy.has_diverged(source.as_ref()))
 }
 
-/// Whether a follower has, or is about to save, files that a rejoin or a rewind replaces. No other member may have them.
+/// Whether a follower has, or is about to save, files that a rejoin or a rewind replaces. No other
+/// member may have them.
 fn has_saved_files(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let lineage = context.view.state.lineage(context.key);
     let has_order = lineage.is_some_and(|lineage| lineage.consents.save.contains(name));
@@ -584,7 +597,8 @@ fn copy_in(context: &WorkloadContext<'_>, name: &MemberName) -> Option<CopyRepor
     report_of(context, name).filter(|copy| copy.as_of_ms.is_some())
 }
 
-/// A member's report about its data in its present role. A simulation has no reports, and supposes a copy without lag.
+/// A member's report about its data in its present role. A simulation has no reports, and supposes
+/// a copy without lag.
 fn report_of(context: &WorkloadContext<'_>, name: &MemberName) -> Option<CopyReport> {
     let state = context.view.state;
     let Some(reports) = context.view.soft.reports else {
@@ -607,7 +621,8 @@ fn forbids_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     !may_hold_data(context, name) || exclusion.is_some_and(|it| !PASSING.contains(&it.reason))
 }
 
-/// Whether both owners and the domicile allow the data in a member. Its first exclusion may hide these.
+/// Whether both owners and the domicile allow the data in a member. Its first exclusion may hide
+/// these.
 fn may_hold_data(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let needs = context.candidates.needs();
     context.view.member(name).is_some_and(|member| {
@@ -617,7 +632,8 @@ fn may_hold_data(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     })
 }
 
-/// Whether a member could start the workload now, and serve its followers. A job needs room only when it starts.
+/// Whether a member could start the workload now, and serve its followers. A job needs room only
+/// when it starts.
 fn could_hold_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     !context.placed.contains_key(name)
         && context.may_host(name)

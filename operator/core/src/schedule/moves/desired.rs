@@ -81,7 +81,8 @@ impl Desired {
     }
 }
 
-/// The rows for the shares that differ from the placements, removals first. A lost member's share changes only after its return.
+/// The rows for the shares that differ from the placements, removals first. A lost member's share
+/// changes only after its return.
 pub(crate) fn rows(context: &WorkloadContext<'_>, desired: DesiredShares) -> Vec<PlacementChange> {
     let mut rows = Vec::new();
     for (name, wanted) in desired {

@@ -1,8 +1,8 @@
-//! Moves replicas between healthy members: back to a member that has returned, and to members with too few replicas under
-//! `placement.rebalance` or a `min` weight.
+//! Moves replicas between healthy members: back to a member that has returned, and to members with
+//! too few replicas under `placement.rebalance` or a `min` weight.
 //!
-//! Donors and receivers divide the donors' replicas again. The receivers start their new replicas as a surge, within its budget. The donors
-//! scale down once the receivers are ready.
+//! Donors and receivers divide the donors' replicas again. The receivers start their new replicas
+//! as a surge, within its budget. The donors scale down once the receivers are ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,8 @@ use crate::{
     workload::{Division, Rebalance, ScaleTarget, Share},
 };
 
-/// Adds the next step of a failback or a rebalance to `desired`. `shares` are the shares without it.
+/// Adds the next step of a failback or a rebalance to `desired`. `shares` are the shares without
+/// it.
 pub(crate) fn add(
     context: &WorkloadContext<'_>,
     shares: &Shares,
@@ -100,7 +101,8 @@ impl<'a> Transfer<'a> {
         Self::new(context, shares, receivers, hosts, reason)
     }
 
-    /// From all other hosts to a source that has got replicas without a failback, as by scaling up. Its tool runs all replicas there anyway.
+    /// From all other hosts to a source that has got replicas without a failback, as by scaling up.
+    /// Its tool runs all replicas there anyway.
     fn to_source(context: &'a WorkloadContext<'a>, shares: &'a Shares) -> Option<Self> {
         let source = &context.workload.spec.source.as_ref()?.member;
         let is_allowed =
@@ -115,7 +117,8 @@ impl<'a> Transfer<'a> {
         Self::new(context, shares, receivers, hosts, reason)
     }
 
-    /// From all hosts to the members with clearly fewer replicas than a new division gives them, or fewer than their `min`.
+    /// From all hosts to the members with clearly fewer replicas than a new division gives them, or
+    /// fewer than their `min`.
     fn rebalance(
         context: &'a WorkloadContext<'a>,
         shares: &'a Shares,
@@ -171,7 +174,8 @@ impl<'a> Transfer<'a> {
         Self::new(context, shares, receivers, hosts, reason)
     }
 
-    /// The shares after the move; `None` if they would break a spread rule that holds now, or leave a host without a Service.
+    /// The shares after the move; `None` if they would break a spread rule that holds now, or leave
+    /// a host without a Service.
     fn result(&self) -> Option<Shares> {
         let context = self.context;
         let mut after = self.divide_again();
@@ -219,7 +223,8 @@ impl<'a> Transfer<'a> {
         after
     }
 
-    /// The receivers for which a new division is worth a move, in the order in which they get replicas.
+    /// The receivers for which a new division is worth a move, in the order in which they get
+    /// replicas.
     fn short_receivers(&self) -> Vec<MemberName> {
         let (ideal, empty) = (self.divide_again(), Share::default());
         let short = self.hosts.iter().filter(|name| {
@@ -308,8 +313,9 @@ impl<'a> Transfer<'a> {
     }
 }
 
-/// The replicas that a member may gain by a rebalance. There is no limit on request, or under `placement.rebalance` once the member has
-/// been healthy for long enough. Otherwise a healthy member gets only the replicas that it lacks of its `min`.
+/// The replicas that a member may gain by a rebalance. There is no limit on request, or under
+/// `placement.rebalance` once the member has been healthy for long enough. Otherwise a healthy
+/// member gets only the replicas that it lacks of its `min`.
 fn allowance(context: &WorkloadContext<'_>, name: &MemberName) -> u32 {
     let is_requested = context
         .observations
@@ -340,7 +346,8 @@ fn may_receive(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     context.view.is_available(name) && context.may_host(name)
 }
 
-/// Whether a share is empty, or lacks two replicas and a tenth of its `fair` share. Two even divisions may differ by one replica.
+/// Whether a share is empty, or lacks two replicas and a tenth of its `fair` share. Two even
+/// divisions may differ by one replica.
 fn is_far_below(has: &Share, fair: &Share) -> bool {
     let is_new = has.total() == 0;
     let mut objects = fair.iter().filter(|(target, _)| target.has_replicas());
@@ -350,7 +357,8 @@ fn is_far_below(has: &Share, fair: &Share) -> bool {
     })
 }
 
-/// Splits the moves that `movesPerHour` still allows among the `short` members. Started receivers keep their surge and gain no more.
+/// Splits the moves that `movesPerHour` still allows among the `short` members. Started receivers
+/// keep their surge and gain no more.
 fn split_moves(
     moves_left: Option<u32>,
     started: &BTreeSet<&MemberName>,

@@ -1,4 +1,5 @@
-//! A `Single` job starts anew after the loss of its host, also in that same host. The objects of the interrupted run may have failed.
+//! A `Single` job starts anew after the loss of its host, also in that same host. The objects of
+//! the interrupted run may have failed.
 
 use super::{
     desired::{Desired, Selection},
@@ -6,7 +7,8 @@ use super::{
 };
 use crate::{cause::Cause, schedule::context::WorkloadContext, workload::Mode};
 
-/// Removes the job from a lost host although no other member has room, and starts it in no member that is still removing it.
+/// Removes the job from a lost host although no other member has room, and starts it in no member
+/// that is still removing it.
 pub(crate) fn restart_cleanly(context: &WorkloadContext<'_>, selection: Selection) -> Selection {
     if context.rules().mode != Mode::Single || !context.workload.is_open_job() {
         return selection;

@@ -1,4 +1,5 @@
-//! The desired shares for each `placement.mode`. If no member can take the workload, its placements stay unchanged.
+//! The desired shares for each `placement.mode`. If no member can take the workload, its placements
+//! stay unchanged.
 
 use super::{
     desired::{Desired, DesiredShares, Selection, unchanged},
@@ -15,7 +16,8 @@ use crate::{
     },
 };
 
-/// `Divided`: the replicas of hosts that must leave go to the other members, which keep their own replicas.
+/// `Divided`: the replicas of hosts that must leave go to the other members, which keep their own
+/// replicas.
 pub(crate) fn divided(context: &WorkloadContext<'_>, budget: &mut SurgeBudget) -> Selection {
     let hosts = &context.shortlist;
     if hosts.is_empty() {
@@ -59,7 +61,8 @@ fn with_reasons(
         };
         desired.insert(name.clone(), Desired::stop(reason));
     }
-    // With zero replicas the objects stay on their hosts. Without a host, they exist on the best member.
+    // With zero replicas the objects stay on their hosts. Without a host, they exist on the best
+    // member.
     let is_idle = context.counts.total() == 0;
     let has_host = context
         .shortlist
@@ -92,7 +95,8 @@ fn with_reasons(
     desired
 }
 
-/// `Duplicated`: all replicas on every eligible member. A lost member has nothing to hand over, so its row stays.
+/// `Duplicated`: all replicas on every eligible member. A lost member has nothing to hand over, so
+/// its row stays.
 pub(crate) fn duplicated(context: &WorkloadContext<'_>) -> Selection {
     let hosts = spread::duplicate_hosts(context);
     let mut desired = DesiredShares::new();
@@ -122,7 +126,8 @@ pub(crate) fn duplicated(context: &WorkloadContext<'_>) -> Selection {
     (desired, violation.map(Wait::from))
 }
 
-/// `Single`: one copy, which stays while its host is eligible. A move takes two plans: the second waits until the old copy has stopped.
+/// `Single`: one copy, which stays while its host is eligible. A move takes two plans: the second
+/// waits until the old copy has stopped.
 pub(crate) fn single(context: &WorkloadContext<'_>) -> Selection {
     let (state, key) = (context.view.state, context.key);
     let Some(best) = context.shortlist.first() else {

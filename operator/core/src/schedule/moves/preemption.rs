@@ -1,8 +1,13 @@
 //! Preemption: workloads of a lower priority give up pods for a workload that fits on no member.
 //!
-//! Only workloads of the same owner that are `preemptible` give up pods, the workload with the lowest priority first. Each preempted pod makes room for one pod of the preempting workload. So the preempted pod must request at least as much, and tolerate no taint that the new pod does not tolerate. A single plan removes the old replicas and places the new replicas; the cluster's scheduler lets the new pods wait until the old pods have ended.
+//! Only workloads of the same owner that are `preemptible` give up pods, the workload with the
+//! lowest priority first. Each preempted pod makes room for one pod of the preempting workload. So
+//! the preempted pod must request at least as much, and tolerate no taint that the new pod does not
+//! tolerate. A single plan removes the old replicas and places the new replicas; the cluster's
+//! scheduler lets the new pods wait until the old pods have ended.
 //!
-//! A divided workload loses as many replicas as needed. An undivided workload leaves the member entirely.
+//! A divided workload loses as many replicas as needed. An undivided workload leaves the member
+//! entirely.
 //!
 //! Preempted replicas count as missing, and are placed again wherever there is room.
 
@@ -65,8 +70,8 @@ impl Preemptible {
     }
 }
 
-/// Whether a workload may be preempted: its author allows it, no autoscaler sets its replicas, and it is not `Duplicated`, which has no
-/// other place.
+/// Whether a workload may be preempted: its author allows it, no autoscaler sets its replicas, and
+/// it is not `Duplicated`, which has no other place.
 fn may_go(workload: &Workload) -> bool {
     let spec = &workload.spec;
     spec.preemptible
@@ -175,7 +180,8 @@ impl Offers {
         counts.fold(0, u32::saturating_add)
     }
 
-    /// The first `most` pods, with the pods that cannot be separated from them. Members lose single replicas evenly.
+    /// The first `most` pods, with the pods that cannot be separated from them. Members lose single
+    /// replicas evenly.
     pub(crate) fn first(&self, most: u32) -> Self {
         let (mut left, mut first) = (most, Self::default());
         for offers in self.0.chunk_by(|one, next| one.workload == next.workload) {
@@ -223,7 +229,8 @@ impl Offers {
         freed.collect()
     }
 
-    /// The rows that preempt just enough for the `placed` pods of `key`. `None` if the offers are not enough.
+    /// The rows that preempt just enough for the `placed` pods of `key`. `None` if the offers are
+    /// not enough.
     pub(crate) fn accept(
         &self,
         key: &WorkloadKey,

@@ -1,4 +1,5 @@
-//! Removes from a plan the starts that a team's quota does not allow. The ledger would skip their rows.
+//! Removes from a plan the starts that a team's quota does not allow. The ledger would skip their
+//! rows.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,8 @@ use crate::{
     state::State,
 };
 
-/// The part of a team's quota that its first waiting job needs from the running jobs. Later jobs leave that part alone, or else a stream of
-/// small jobs would keep a large job waiting for ever.
+/// The part of a team's quota that its first waiting job needs from the running jobs. Later jobs
+/// leave that part alone, or else a stream of small jobs would keep a large job waiting for ever.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     job: ObjectName,

@@ -35,7 +35,8 @@ pub(crate) fn for_leaving(context: &WorkloadContext<'_>, name: &MemberName) -> R
     Reason::MemberExcluded { member, message }.bounded()
 }
 
-/// Why a member gains replicas: the first reason for which another host loses replicas, or else a change of the workload.
+/// Why a member gains replicas: the first reason for which another host loses replicas, or else a
+/// change of the workload.
 pub(crate) fn for_gaining(context: &WorkloadContext<'_>) -> Reason {
     match context.placed.keys().find(|name| !context.may_host(name)) {
         Some(name) => for_leaving(context, name),
@@ -75,7 +76,8 @@ fn unready_host(context: &WorkloadContext<'_>) -> Option<Reason> {
     })
 }
 
-/// Why the shares change without an edit since the last placement: an autoscaler is at its limit, or the timetable applies.
+/// Why the shares change without an edit since the last placement: an autoscaler is at its limit,
+/// or the timetable applies.
 fn without_edit(context: &WorkloadContext<'_>) -> Option<Reason> {
     let observations = context.observations?;
     let generation = context.workload.generation;

@@ -1,6 +1,8 @@
-//! Chooses the standbys of `failover.standby`: members that have a workload's objects ready and run no replica.
+//! Chooses the standbys of `failover.standby`: members that have a workload's objects ready and run
+//! no replica.
 //!
-//! Members outside the hosts' failure domains come first. A standby reserves no room; the planner checks its room again at a failover.
+//! Members outside the hosts' failure domains come first. A standby reserves no room; the planner
+//! checks its room again at a failover.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +18,8 @@ use crate::{
     schedule::{context::WorkloadContext, share::ranking},
 };
 
-/// The rows that add and remove standbys once `desired` applies, and whether there are too few standbys.
+/// The rows that add and remove standbys once `desired` applies, and whether there are too few
+/// standbys.
 pub(crate) fn rows(
     context: &WorkloadContext<'_>,
     desired: &DesiredShares,
@@ -48,7 +51,8 @@ pub(crate) fn wanted(context: &WorkloadContext<'_>) -> usize {
     usize::try_from(context.workload.spec.failover.standby).unwrap_or(usize::MAX)
 }
 
-/// The row that makes a member a standby, or ends that. Neither has a share; `prepared` tells them apart.
+/// The row that makes a member a standby, or ends that. Neither has a share; `prepared` tells them
+/// apart.
 pub(crate) fn row(
     context: &WorkloadContext<'_>,
     name: &MemberName,
@@ -81,7 +85,8 @@ fn choose(
     chosen
 }
 
-/// Up to `count` candidates that `accepts` accepts. Members outside the failure domains of all `hosts` come first.
+/// Up to `count` candidates that `accepts` accepts. Members outside the failure domains of all
+/// `hosts` come first.
 pub(crate) fn best_apart(
     context: &WorkloadContext<'_>,
     hosts: &BTreeSet<&MemberName>,

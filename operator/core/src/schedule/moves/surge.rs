@@ -1,8 +1,9 @@
 //! Extra replicas while a member is away: silent, or drained by its owner.
 //!
-//! The away member keeps its placement: a silent member may be healthy, and a drained member serves until its replacements do. The other
-//! members are planned as if it were lost, and their additional replicas are their surge. When the lease ends or the drain completes, the
-//! normal plan finds the replicas in place. When the member is heard again or uncordoned, the surge ends.
+//! The away member keeps its placement: a silent member may be healthy, and a drained member serves
+//! until its replacements do. The other members are planned as if it were lost, and their
+//! additional replicas are their surge. When the lease ends or the drain completes, the normal plan
+//! finds the replicas in place. When the member is heard again or uncordoned, the surge ends.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,10 +22,12 @@ use crate::{
     workload::Share,
 };
 
-/// The most surge replicas in the federation. Beyond it, a failover waits for the end of the lease, and a drain waits for its turn.
+/// The most surge replicas in the federation. Beyond it, a failover waits for the end of the lease,
+/// and a drain waits for its turn.
 const MOST_REPLICAS: u32 = 2_000;
 
-/// Drains and failbacks start no surge once only this much of the budget is left, so that silent members can still be covered.
+/// Drains and failbacks start no surge once only this much of the budget is left, so that silent
+/// members can still be covered.
 const KEPT_FOR_SILENT: u32 = MOST_REPLICAS / 2;
 
 /// The surge replicas in the ledger, by workload.
@@ -94,7 +97,8 @@ impl SurgeBudget {
         std::mem::take(&mut self.waits_for_room)
     }
 
-    /// Subtracts `replicas`. Returns false if fewer are left, or if the budget [is spent](Self::is_spent).
+    /// Subtracts `replicas`. Returns false if fewer are left, or if the budget [is
+    /// spent](Self::is_spent).
     pub(crate) fn spend(&mut self, replicas: u32, for_silent: bool) -> bool {
         if replicas > 0 && (replicas > self.left || self.is_spent(for_silent)) {
             self.refused = true;
@@ -113,7 +117,8 @@ pub(crate) struct SurgeStep {
 }
 
 impl SurgeStep {
-    /// The step from `before` towards `after` that removes no replica and moves no task; `None` if it adds no replica.
+    /// The step from `before` towards `after` that removes no replica and moves no task; `None` if
+    /// it adds no replica.
     pub(crate) fn between(before: Option<&Share>, after: &Share) -> Option<Self> {
         let before = before.cloned().unwrap_or_default();
         let mut share = after.at_least(&before);
@@ -123,7 +128,8 @@ impl SurgeStep {
     }
 }
 
-/// The current shares from which the next division starts. Surge replicas count only if replicas are missing, and then become permanent.
+/// The current shares from which the next division starts. Surge replicas count only if replicas
+/// are missing, and then become permanent.
 pub(crate) fn basis(context: &WorkloadContext<'_>) -> Shares {
     let base: Shares = context
         .placed
@@ -140,7 +146,8 @@ pub(crate) fn basis(context: &WorkloadContext<'_>) -> Shares {
     if is_short { with_surges(context) } else { base }
 }
 
-/// The current shares with their surges. An awaited lost member's surge does not count: it may never have started.
+/// The current shares with their surges. An awaited lost member's surge does not count: it may
+/// never have started.
 fn with_surges(context: &WorkloadContext<'_>) -> Shares {
     let shares = context.placed.iter().map(|(name, row)| {
         let share = if context.awaits(name) {
@@ -213,13 +220,15 @@ pub(crate) fn add(
     }
 }
 
-/// Whether a member is drained or silent. Silent members get no cover if `failover.after` waits even for lost members.
+/// Whether a member is drained or silent. Silent members get no cover if `failover.after` waits
+/// even for lost members.
 fn needs_cover(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let waits = context.workload.spec.moves_after() != Some(Duration::ZERO);
     context.view.drained.contains(name) || (context.view.soft.silent.contains(name) && !waits)
 }
 
-/// The shares if the away members were lost. A member without a heartbeat in this term keeps its share and gains nothing.
+/// The shares if the away members were lost. A member without a heartbeat in this term keeps its
+/// share and gains nothing.
 fn without_away_members(context: &WorkloadContext<'_>) -> Shares {
     let mut hosts = context.shortlist.clone();
     hosts.retain(|name| !context.view.is_away(name));

@@ -1,4 +1,5 @@
-//! A lost host keeps its placement until a successor can start. So a host that returns before then goes on with the same pods.
+//! A lost host keeps its placement until a successor can start. So a host that returns before then
+//! goes on with the same pods.
 
 use super::desired::Selection;
 use crate::{

@@ -1,4 +1,5 @@
-//! Updates the planner's indexes with the changes since the last plan, and finds the workloads that these changes affect.
+//! Updates the planner's indexes with the changes since the last plan, and finds the workloads that
+//! these changes affect.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -144,7 +145,8 @@ impl Planner {
         }
     }
 
-    /// Adds a workload, the workloads with an affinity to it, and the workloads that could preempt it.
+    /// Adds a workload, the workloads with an affinity to it, and the workloads that could preempt
+    /// it.
     fn add_with_neighbours(&self, key: &WorkloadKey, due: &mut BTreeSet<WorkloadKey>) {
         due.insert(key.clone());
         due.extend(self.dependents.of(key));

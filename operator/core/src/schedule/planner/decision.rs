@@ -1,4 +1,5 @@
-//! Plans one workload, with preemption if it lacks room, and records the result for the workloads after it.
+//! Plans one workload, with preemption if it lacks room, and records the result for the workloads
+//! after it.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +55,8 @@ fn note_position(diagnosis: &mut Diagnosis, ticket: &Ticket) {
 }
 
 impl Planner {
-    /// The rows for one workload, after the rows that preempt other workloads for it. `None` if it was removed. A job in the queue has a `ticket`.
+    /// The rows for one workload, after the rows that preempt other workloads for it. `None` if it
+    /// was removed. A job in the queue has a `ticket`.
     pub(super) fn plan_workload(
         &mut self,
         key: &WorkloadKey,
@@ -182,7 +184,8 @@ impl Planner {
         })
     }
 
-    /// A decision that places more than `plain` by preemption. A binary search finds the fewest pods that gain as much as all would.
+    /// A decision that places more than `plain` by preemption. A binary search finds the fewest
+    /// pods that gain as much as all would.
     fn preempt(
         &mut self,
         key: &WorkloadKey,
@@ -190,7 +193,8 @@ impl Planner {
         plain: &Decision,
         budget: SurgeBudget,
     ) -> Option<Decision> {
-        // The queue comes last, so the workloads of lower priority may have rows in this plan already.
+        // The queue comes last, so the workloads of lower priority may have rows in this plan
+        // already.
         let with_rows = self
             .jobs
             .is_waiting(key)
@@ -221,7 +225,8 @@ impl Planner {
         Some(best)
     }
 
-    /// Whether `decision` only removes a `Single` from a lost member. That removal starts the wait for its stop; preemption follows it.
+    /// Whether `decision` only removes a `Single` from a lost member. That removal starts the wait
+    /// for its stop; preemption follows it.
     fn only_leaves_lost_members(&self, key: &WorkloadKey, decision: &Decision) -> bool {
         let workload = self.state.workloads.get(key);
         !decision.changes.is_empty()
@@ -232,7 +237,8 @@ impl Planner {
             })
     }
 
-    /// The decision with the room of the offered pods. `None` if their preemption would not free enough.
+    /// The decision with the room of the offered pods. `None` if their preemption would not free
+    /// enough.
     fn decide_with(
         &mut self,
         offers: &Offers,
@@ -300,7 +306,8 @@ fn added_pods(
     added.collect()
 }
 
-/// The lasting replicas and tasks that a row adds. Replicas on a member that they must leave do not count.
+/// The lasting replicas and tasks that a row adds. Replicas on a member that they must leave do not
+/// count.
 fn gained(context: &WorkloadContext<'_>, row: &PlacementChange) -> i64 {
     if !context.may_host(&row.member) {
         return 0;

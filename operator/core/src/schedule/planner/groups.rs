@@ -73,7 +73,8 @@ impl CandidateGroups {
         Some(())
     }
 
-    /// The workloads of a group whose plan may change when any member becomes a candidate or ceases to be one.
+    /// The workloads of a group whose plan may change when any member becomes a candidate or ceases
+    /// to be one.
     pub(super) fn dependents_mut(&mut self, number: u64) -> Option<&mut BTreeSet<WorkloadKey>> {
         Some(&mut self.candidates.get_mut(&number)?.dependents)
     }

@@ -1,7 +1,8 @@
 //! The queue of the jobs that have no host. They are planned after all other workloads.
 //!
-//! The owner with the fewest placed jobs is next, and of equal owners the owner whose next job is the oldest. An owner's jobs go by
-//! priority, then by age. A job that fits nowhere holds no other job up, but a job that waits for its team's quota does.
+//! The owner with the fewest placed jobs is next, and of equal owners the owner whose next job is
+//! the oldest. An owner's jobs go by priority, then by age. A job that fits nowhere holds no other
+//! job up, but a job that waits for its team's quota does.
 
 use std::{
     cmp::Reverse,

@@ -20,7 +20,8 @@ use crate::{
     workload::ScaleTarget,
 };
 
-/// The share of each of `hosts`, which come best first. `held` are their current shares; only hosts that `may_grow` gain replicas.
+/// The share of each of `hosts`, which come best first. `held` are their current shares; only hosts
+/// that `may_grow` gain replicas.
 pub(crate) fn shares(
     context: &WorkloadContext<'_>,
     hosts: &[MemberName],
@@ -70,7 +71,8 @@ pub(crate) fn shares(
     shares
 }
 
-/// The objects with replicas: backends of Services first. With spread rules, larger objects come first and so choose the domains.
+/// The objects with replicas: backends of Services first. With spread rules, larger objects come
+/// first and so choose the domains.
 fn objects_in_order<'a>(
     context: &'a WorkloadContext<'_>,
     domains: &[SpreadDomains],
@@ -111,7 +113,8 @@ fn keep_unplaced(
     }
 }
 
-/// The hosts to which the workload's Services limit `target`; `None` for all. `shares` has the objects that are divided already.
+/// The hosts to which the workload's Services limit `target`; `None` for all. `shares` has the
+/// objects that are divided already.
 fn hosts_by_endpoints(
     context: &WorkloadContext<'_>,
     target: &ScaleTarget,
@@ -138,7 +141,8 @@ fn hosts_by_endpoints(
     if is_running || !(is_together || context.counts.of(target) == 1) {
         return None;
     }
-    // One host gets the anchor: the host of the volumes, or a host that gateways reach, or else a host with room for all replicas.
+    // One host gets the anchor: the host of the volumes, or a host that gateways reach, or else a
+    // host with room for all replicas.
     let clients = hosts_of_clients(context, held, shares);
     let is_forwarded = endpoints.local_anchor() != Some(anchor);
     let choices: [&dyn Fn(&&MemberName) -> bool; 3] = [
@@ -168,7 +172,8 @@ fn hosts_needing_endpoint(
     hosts
 }
 
-/// The hosts that need an endpoint of each Service: the hosts of the anchor, and of undivided objects.
+/// The hosts that need an endpoint of each Service: the hosts of the anchor, and of undivided
+/// objects.
 fn hosts_of_clients(
     context: &WorkloadContext<'_>,
     held: &Shares,
@@ -189,8 +194,9 @@ fn hosts_of(target: &ScaleTarget, shares: &Shares) -> BTreeSet<MemberName> {
     hosts.map(|(name, _)| name.clone()).collect()
 }
 
-/// Assigns each task (a Job, Pod or other object that cannot be divided) to its current host, or else to the first host that is not
-/// away. Each host gets as many parts of a Job as its share counts; the other parts wait.
+/// Assigns each task (a Job, Pod or other object that cannot be divided) to its current host, or
+/// else to the first host that is not away. Each host gets as many parts of a Job as its share
+/// counts; the other parts wait.
 pub(crate) fn assign_tasks(context: &WorkloadContext<'_>, held: &Shares, shares: &mut Shares) {
     let mut parts = JobParts::of(context, shares);
     let has = |name: &MemberName, task: &ScaleTarget| replicas(held, name, task) > 0;
@@ -222,7 +228,8 @@ pub(crate) fn assign_tasks(context: &WorkloadContext<'_>, held: &Shares, shares:
     }
 }
 
-/// Divides each autoscaler's `maxReplicas` among the hosts of its target. Each host gets at least its replicas of the target.
+/// Divides each autoscaler's `maxReplicas` among the hosts of its target. Each host gets at least
+/// its replicas of the target.
 pub(crate) fn divide_limits(
     context: &WorkloadContext<'_>,
     hosts: &[MemberName],

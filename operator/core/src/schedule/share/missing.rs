@@ -19,7 +19,8 @@ pub(crate) fn replicas(context: &WorkloadContext<'_>, shares: &Shares) -> Share 
     missing.collect()
 }
 
-/// The hosts that should leave but keep their shares, as many as `missing` needs. Hosts with a lease come first.
+/// The hosts that should leave but keep their shares, as many as `missing` needs. Hosts with a
+/// lease come first.
 pub(crate) fn keepers(
     context: &WorkloadContext<'_>,
     missing: &Share,
@@ -47,7 +48,8 @@ pub(crate) fn keepers(
     keepers
 }
 
-/// The status message about the first object with missing replicas. `is_for_spread`: there is room without `placement.spread`.
+/// The status message about the first object with missing replicas. `is_for_spread`: there is room
+/// without `placement.spread`.
 pub(crate) fn message(
     context: &WorkloadContext<'_>,
     missing: &Share,
@@ -94,7 +96,8 @@ pub(crate) fn still_running(context: &WorkloadContext<'_>, target: &ScaleTarget)
     rows.map(|(_, row)| row.share.of(target)).max().unwrap_or(0)
 }
 
-/// Whether a filter excludes a host that still has its lease, and that neither refuses its share nor fails to keep it ready.
+/// Whether a filter excludes a host that still has its lease, and that neither refuses its share
+/// nor fails to keep it ready.
 fn still_runs(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     context.view.holds_lease(name)
         && context.verdicts.excluded.contains_key(name)
@@ -103,7 +106,8 @@ fn still_runs(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
             .is_none_or(|it| it.reason(name).is_none())
 }
 
-/// Removes from `shares` each new instance of a task or an undivided object that still runs on a keeper.
+/// Removes from `shares` each new instance of a task or an undivided object that still runs on a
+/// keeper.
 pub(crate) fn avoid_duplicates(
     context: &WorkloadContext<'_>,
     keepers: &[MemberName],

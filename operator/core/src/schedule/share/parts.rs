@@ -48,7 +48,8 @@ impl JobParts {
         }
     }
 
-    /// Whether a member may be the one that runs a task: always, unless it is a part of a Job and the member has its share of that.
+    /// Whether a member may be the one that runs a task: always, unless it is a part of a Job and
+    /// the member has its share of that.
     pub(crate) fn may_have(&self, name: &MemberName, task: &ScaleTarget) -> bool {
         self.whole(task).is_none_or(|whole| {
             let left = self.left.get(whole).and_then(|left| left.get(name));

@@ -1,7 +1,7 @@
 //! Fills the members that a workload prefers before the other members.
 //!
-//! Members of equal rank form a tier. New replicas go to the first tier with room, evenly within it. Surplus replicas leave the last tier.
-//! No other replica moves.
+//! Members of equal rank form a tier. New replicas go to the first tier with room, evenly within
+//! it. Surplus replicas leave the last tier. No other replica moves.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use crate::{
     workload::{Division, ScaleTarget},
 };
 
-/// Divides the `total` replicas of `target` among `hosts`, which come best first, by weights, preferences and spread rules. Other arguments
-/// and the result are as for [`divide`].
+/// Divides the `total` replicas of `target` among `hosts`, which come best first, by weights,
+/// preferences and spread rules. Other arguments and the result are as for [`divide`].
 pub(crate) fn divide_object(
     context: &WorkloadContext<'_>,
     target: &ScaleTarget,
@@ -108,8 +108,9 @@ impl<K: Ord + Clone> Tiers<K> {
         Self(hosts.collect())
     }
 
-    /// Divides `total` with `divide`, which gets each host's current and maximum replicas. Opens later tiers until the result
-    /// `is_complete`, twice as many each time, so that unsatisfiable rules cost little.
+    /// Divides `total` with `divide`, which gets each host's current and maximum replicas. Opens
+    /// later tiers until the result `is_complete`, twice as many each time, so that unsatisfiable
+    /// rules cost little.
     fn divide(
         mut self,
         total: u32,
@@ -175,7 +176,8 @@ impl<K: Ord + Clone> Tiers<K> {
         }
     }
 
-    /// Fills the first tiers as long as the `missing` replicas need all their room. Returns the next tier.
+    /// Fills the first tiers as long as the `missing` replicas need all their room. Returns the
+    /// next tier.
     fn fill(&mut self, mut missing: u32) -> usize {
         let mut next = 0;
         for tier in self.0.chunk_by_mut(|one, other| one.tier == other.tier) {

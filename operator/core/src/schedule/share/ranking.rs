@@ -23,7 +23,8 @@ fn sort(context: &WorkloadContext<'_>, names: &mut [MemberName]) {
     });
 }
 
-/// The best `count` candidates that `accepts` accepts. Without preferences this needs no sort: the order by load is kept between plans.
+/// The best `count` candidates that `accepts` accepts. Without preferences this needs no sort: the
+/// order by load is kept between plans.
 pub(crate) fn best(
     context: &WorkloadContext<'_>,
     count: usize,
@@ -43,10 +44,12 @@ pub(crate) fn best(
     best
 }
 
-/// The members to place the workload on, best first: its current hosts, its standbys, and as many new hosts as it can use.
+/// The members to place the workload on, best first: its current hosts, its standbys, and as many
+/// new hosts as it can use.
 pub(crate) fn shortlist(context: &WorkloadContext<'_>) -> Vec<MemberName> {
     let view = &context.view;
-    // A workload that cannot surge stays where it is first placed. So it goes to an unresponsive member only as a last resort.
+    // A workload that cannot surge stays where it is first placed. So it goes to an unresponsive
+    // member only as a last resort.
     let is_pinned = !context.workload.may_surge() && context.rules().mode != Mode::Duplicated;
     let is_possible = |name: &MemberName| context.is_unused(name) && context.has_room(name);
     let is_safe =
@@ -79,7 +82,8 @@ pub(crate) fn shortlist(context: &WorkloadContext<'_>) -> Vec<MemberName> {
 
 fn usable_new_hosts(context: &WorkloadContext<'_>) -> usize {
     let (rules, view) = (context.rules(), &context.view);
-    // The best members may share one failure domain, and the members with the largest weights may not be among them.
+    // The best members may share one failure domain, and the members with the largest weights may
+    // not be among them.
     if !rules.spread.is_empty() || rules.divide != Division::Evenly || weight::has_bounds(context) {
         return usize::MAX;
     }

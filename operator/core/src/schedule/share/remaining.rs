@@ -1,4 +1,5 @@
-//! The room that members have left while the objects of one workload are divided, one object after another.
+//! The room that members have left while the objects of one workload are divided, one object after
+//! another.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -6,7 +7,8 @@ use crate::{
     capacity::Room, id::MemberName, schedule::context::WorkloadContext, workload::ScaleTarget,
 };
 
-/// The rooms that earlier objects have reduced. Other rooms are read from the context, without a copy.
+/// The rooms that earlier objects have reduced. Other rooms are read from the context, without a
+/// copy.
 pub(crate) struct RemainingRoom<'a> {
     context: &'a WorkloadContext<'a>,
     reduced: RefCell<BTreeMap<MemberName, Room>>,
@@ -48,7 +50,8 @@ impl<'a> RemainingRoom<'a> {
         }
     }
 
-    /// Runs `action` on the copy of a member's room. A new host's copy starts without the room for the pods that do not scale.
+    /// Runs `action` on the copy of a member's room. A new host's copy starts without the room for
+    /// the pods that do not scale.
     fn with_copy<T>(&self, name: &MemberName, action: impl FnOnce(&mut Room) -> T) -> Option<T> {
         let original = self.context.room(name)?;
         let mut reduced = self.reduced.borrow_mut();

@@ -1,9 +1,11 @@
 //! Divides replicas so that the spread rules about failure domains hold.
 //!
-//! The rules apply to running replicas, and as few replicas as possible move. An empty domain counts only for `min`, so a new or returning
-//! domain causes no move.
+//! The rules apply to running replicas, and as few replicas as possible move. An empty domain
+//! counts only for `min`, so a new or returning domain causes no move.
 //!
-//! Each replica in turn goes to the member whose domains have the fewest replicas. If that leaves replicas without a member, `search` tries fewer domains. The cost is the number of placed or moved replicas, times the number of combinations of domains.
+//! Each replica in turn goes to the member whose domains have the fewest replicas. If that leaves
+//! replicas without a member, `search` tries fewer domains. The cost is the number of placed or
+//! moved replicas, times the number of combinations of domains.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +100,8 @@ pub(crate) fn violation(context: &WorkloadContext<'_>, shares: &Shares) -> Optio
     None
 }
 
-/// The hosts of a `Duplicated` workload: the shortlist, in no more domains than allowed. Current hosts come first.
+/// The hosts of a `Duplicated` workload: the shortlist, in no more domains than allowed. Current
+/// hosts come first.
 pub(crate) fn duplicate_hosts(context: &WorkloadContext<'_>) -> BTreeSet<MemberName> {
     let hosts = &context.shortlist;
     in_few_domains(hosts, &domains(context, hosts), |name| {
@@ -143,8 +146,8 @@ fn in_few_domains(
     chosen
 }
 
-/// Divides `total` replicas over `hosts` as [`divide`] does, within the rules of `spreads`. Replicas that would break a rule are in no
-/// share.
+/// Divides `total` replicas over `hosts` as [`divide`] does, within the rules of `spreads`.
+/// Replicas that would break a rule are in no share.
 ///
 /// Hosts that are in the same domains by every rule are one cell: the rules decide about cells.
 pub(crate) fn divide_over_domains<K: Ord + Clone>(

@@ -32,7 +32,8 @@ pub(crate) fn max(context: &WorkloadContext<'_>, name: &MemberName) -> u32 {
         .unwrap_or(u32::MAX)
 }
 
-/// The maximum, lowered to the number of replicas that the member keeps ready if it has failed with more.
+/// The maximum, lowered to the number of replicas that the member keeps ready if it has failed with
+/// more.
 pub(crate) fn limit(context: &WorkloadContext<'_>, name: &MemberName) -> u32 {
     let ready = context.observations.and_then(|it| it.limit_of(name));
     ready
@@ -57,7 +58,8 @@ pub(crate) fn of_hosts(
     target: &ScaleTarget,
     hosts: &[MemberName],
 ) -> impl Fn(&MemberName) -> u32 {
-    // Placed replicas count as capacity. Otherwise replicas would move to a member that is no larger, and back.
+    // Placed replicas count as capacity. Otherwise replicas would move to a member that is no
+    // larger, and back.
     let capacity = move |name: &MemberName| {
         let free = RemainingRoom::new(context).holds(name, target);
         context.placed_on(name, target).saturating_add(free)
@@ -95,7 +97,8 @@ pub(crate) fn below_min(context: &WorkloadContext<'_>, name: &MemberName) -> u32
         .fold(0, u32::saturating_add)
 }
 
-/// The status message about a member that stays below its minimum while another member exceeds its own.
+/// The status message about a member that stays below its minimum while another member exceeds its
+/// own.
 pub(crate) fn violation(context: &WorkloadContext<'_>, shares: &Shares) -> Option<String> {
     if !has_bounds(context) {
         return None;
@@ -123,15 +126,17 @@ pub(crate) fn violation(context: &WorkloadContext<'_>, shares: &Shares) -> Optio
     })
 }
 
-/// The weight of a host with room for `most`, where that of one with room for `largest` is [`MAX_WEIGHT`].
+/// The weight of a host with room for `most`, where that of one with room for `largest` is
+/// [`MAX_WEIGHT`].
 fn scaled(most: u32, largest: u32) -> u32 {
     let weight = u64::from(most.min(largest)) * u64::from(MAX_WEIGHT) / u64::from(largest);
     u32::try_from(weight).unwrap_or(MAX_WEIGHT).max(1)
 }
 
-/// Divides `total` with `divide_freely`, which gets the number, the hosts and their current replicas. Hosts below their `least` gain first,
-/// and hosts above it lose first. If `total` is less than these minimums, all hosts lose as if there were none. Only the difference to
-/// `total` moves, as with [`divide`].
+/// Divides `total` with `divide_freely`, which gets the number, the hosts and their current
+/// replicas. Hosts below their `least` gain first, and hosts above it lose first. If `total` is
+/// less than these minimums, all hosts lose as if there were none. Only the difference to `total`
+/// moves, as with [`divide`].
 pub(crate) fn at_least<K: Ord + Clone>(
     total: u32,
     hosts: &[K],
@@ -201,7 +206,8 @@ mod tests {
         // Nothing moves for it; what is new goes there.
         assert_eq!(divided(6, &[(0, 2), (6, 0)]), [0, 6]);
         assert_eq!(divided(7, &[(0, 2), (6, 0)]), [1, 6]);
-        // Excess replicas leave the other members first, until too few replicas are left for all minimums.
+        // Excess replicas leave the other members first, until too few replicas are left for all
+        // minimums.
         assert_eq!(divided(4, &[(3, 3), (3, 0)]), [3, 1]);
         assert_eq!(divided(2, &[(3, 3), (3, 0)]), [1, 1]);
     }

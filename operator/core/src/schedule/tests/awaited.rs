@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Three members with two replicas each, of a workload that waits for so many seconds; 0 is for ever.
+/// Three members with two replicas each, of a workload that waits for so many seconds; 0 is for
+/// ever.
 fn waiting(seconds: u32) -> Federation {
     let members = ["acme-1", "beta-1", "gamma-1"];
     let mut federation = Federation::of(&members).with(Mode::Divided, Some(6));

@@ -21,7 +21,8 @@ pub(super) fn deployment(name: &str, requests: &serde_json::Value) -> serde_json
 }
 
 impl Federation {
-    /// One node with so many cores is free at a member. All that is placed by now is part of this, or nothing is.
+    /// One node with so many cores is free at a member. All that is placed by now is part of this,
+    /// or nothing is.
     pub(super) fn report(&mut self, name: &str, cores: u32, covers: bool) {
         self.report_free(name, &json!({"cpu": cores, "pods": 100}), covers);
     }
@@ -111,7 +112,8 @@ fn a_member_gets_no_more_than_quotas_leave_in_the_namespace_that_the_workload_ha
         federation.full(),
         "beta-2: it has no room: a pod asks for cpu 1, and the quota of its namespace 'acme--shop' leaves 0"
     );
-    // What was placed since the reports uses the quota up for the others there, and for nobody else.
+    // What was placed since the reports uses the quota up for the others there, and for nobody
+    // else.
     federation.put_web("acme/shop/more", Mode::Single, 1);
     assert_eq!(federation.plan(), []);
     federation.put_web("acme/bank/more", Mode::Single, 1);

@@ -101,7 +101,8 @@ impl Federation {
         self.change(name, |row| row.lease = Lease::Held { epoch });
     }
 
-    /// A follower reports a copy that is `lag` seconds old. Without lag it has all writes of a source that has stopped.
+    /// A follower reports a copy that is `lag` seconds old. Without lag it has all writes of a
+    /// source that has stopped.
     fn copy(&mut self, name: &str, lag: u64) {
         let member: MemberName = name.parse().unwrap();
         let Some(epoch) = self.state.prepared.get(&key(), &member) else {

@@ -13,7 +13,8 @@ fn three() -> Federation {
 }
 
 impl Federation {
-    /// Objects `t0`, `t1`, … of these kinds and counts, each behind a Service, as written at `level`.
+    /// Objects `t0`, `t1`, … of these kinds and counts, each behind a Service, as written at
+    /// `level`.
     fn put_tiers(&mut self, tiers: &[(&str, u32)], endpoints: &str, level: Level) {
         let mut manifests = Vec::new();
         for (index, (kind, replicas)) in tiers.iter().enumerate() {

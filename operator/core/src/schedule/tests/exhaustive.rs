@@ -1,5 +1,6 @@
-//! The planner against a search through everything: what it calls impossible is impossible, and nothing costs less than what it chooses for a
-//! workload that prefers low prices. With rules about domains, with weights, and beside other workloads or away from them.
+//! The planner against a search through everything: what it calls impossible is impossible, and
+//! nothing costs less than what it chooses for a workload that prefers low prices. With rules about
+//! domains, with weights, and beside other workloads or away from them.
 
 use super::*;
 use crate::{domain::FailureDomain, workload::Spread};
@@ -51,7 +52,8 @@ fn keeps(rule: &Spread, places: &[Place], shares: &[u32]) -> bool {
         && skew <= rule.max_skew.unwrap_or(u32::MAX)
 }
 
-/// Whether they run in several domains where these must not differ much. A workload rather lacks replicas than that.
+/// Whether they run in several domains where these must not differ much. A workload rather lacks
+/// replicas than that.
 fn is_spread(rule: &Spread, places: &[Place], shares: &[u32]) -> bool {
     rule.max_skew.is_none() || counts(rule, places, shares).len() > 1
 }
@@ -74,7 +76,8 @@ fn exists(
     })
 }
 
-/// One member for a workload with weights: for how many replicas it has room, how many it gets at least and at most, and whether it runs `db`.
+/// One member for a workload with weights: for how many replicas it has room, how many it gets at
+/// least and at most, and whether it runs `db`.
 type Host = (u32, Option<u32>, Option<u32>, bool);
 
 fn host() -> impl Strategy<Value = Host> {

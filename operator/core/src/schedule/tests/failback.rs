@@ -203,7 +203,8 @@ fn a_member_with_less_room_than_before_gets_what_fits() {
 }
 
 proptest! {
-    /// Whoever is lost, back or slow, and when: nothing that is ready goes but what is in addition, and it ends.
+    /// Whoever is lost, back or slow, and when: nothing that is ready goes but what is in addition,
+    /// and it ends.
     #[test]
     fn moving_back_takes_nothing_that_is_not_ready_there(
         replicas in 1_u32..9,
@@ -244,7 +245,8 @@ proptest! {
             prop_assert!(after >= replicas.min(before), "{shares:?}, of which {serving:?} serve");
         }
         hosts.slow.clear();
-        // Each member that is back takes two: one to become ready, and one for the others to give up what it has.
+        // Each member that is back takes two: one to become ready, and one for the others to give
+        // up what it has.
         for round in 1..=names.len() as u64 * 2 {
             hosts.at(second + round * 700);
         }

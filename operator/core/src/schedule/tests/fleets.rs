@@ -1,4 +1,5 @@
-//! Golden plans: what runs where in fleets such as people have, and after a loss. A change of the planner shows here as a difference to read.
+//! Golden plans: what runs where in fleets such as people have, and after a loss. A change of the
+//! planner shows here as a difference to read.
 
 use std::fmt::Write as _;
 
@@ -6,8 +7,9 @@ use serde_json::Value;
 
 use super::{capacity::deployment, *};
 
-/// Members (owned by the part of their name before the hyphen) with their attributes and what is free on their one node, Deployments with what
-/// a replica requests, and the members that are then lost at once.
+/// Members (owned by the part of their name before the hyphen) with their attributes and what is
+/// free on their one node, Deployments with what a replica requests, and the members that are then
+/// lost at once.
 fn fleets() -> Value {
     let free = |cores: u32| json!({"cpu": cores, "pods": 100});
     let at = |provider: &str, cores: u32| json!({"provider": provider, "free": free(cores)});

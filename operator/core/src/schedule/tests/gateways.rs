@@ -1,4 +1,5 @@
-//! Replicas leave the hosts of their Services where gateways lead back, and each gateway learns its own tenants.
+//! Replicas leave the hosts of their Services where gateways lead back, and each gateway learns its
+//! own tenants.
 
 use super::*;
 use crate::{
@@ -9,7 +10,8 @@ use crate::{
 
 const NAMES: [&str; 3] = ["acme-1", "acme-2", "acme-3"];
 
-/// Three members, each without a gateway (`-`), with a gateway that only calls out (`o`), or with an address (`A`).
+/// Three members, each without a gateway (`-`), with a gateway that only calls out (`o`), or with
+/// an address (`A`).
 fn with_gateways(kinds: &str) -> Federation {
     let mut federation = Federation::of(&NAMES);
     federation.set_gateways(kinds);
@@ -148,7 +150,8 @@ fn a_guest_is_divided_only_if_the_grant_includes_the_gateway() {
     }
 }
 
-/// The slices of all members. Checks that following each change gives the same slices as starting anew, and that voters certify their rows.
+/// The slices of all members. Checks that following each change gives the same slices as starting
+/// anew, and that voters certify their rows.
 fn slices_of(federation: &mut Federation, followed: &mut Slices) -> [Slice; 3] {
     federation.state.federation = Some(FederationId([0; 16]));
     let state = Arc::new(federation.state.clone());

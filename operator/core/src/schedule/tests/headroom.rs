@@ -30,8 +30,8 @@ impl Federation {
         self.put_objects(objects, rules);
     }
 
-    /// Plans at this second, after each autoscaler has chosen what is `wanted` or as much of it as it may, and `ready` of that is ready.
-    /// Returns the limits.
+    /// Plans at this second, after each autoscaler has chosen what is `wanted` or as much of it as
+    /// it may, and `ready` of that is ready. Returns the limits.
     fn scale(&mut self, second: u64, wanted: [u32; 2], ready: [u32; 2]) -> [u32; 2] {
         let key: WorkloadKey = WEB.parse().unwrap();
         let names = ["acme-1", "acme-2"];

@@ -1,7 +1,7 @@
 //! A planner that has seen every state so far plans the same as one that sees only the last.
 //!
-//! [`Federation::plan`] compares the two, in every test of the planner. Here are many workloads, and everything that a plan
-//! depends on changes in any order.
+//! [`Federation::plan`] compares the two, in every test of the planner. Here are many workloads,
+//! and everything that a plan depends on changes in any order.
 
 use super::{capacity::web, *};
 use crate::{
@@ -299,7 +299,8 @@ fn cores(workload: &Workload) -> i64 {
 }
 
 impl Federation {
-    /// Whatever a plan places anew is where law, owners and room allow it. This says so once more, without the planner's filters.
+    /// Whatever a plan places anew is where law, owners and room allow it. This says so once more,
+    /// without the planner's filters.
     fn check_plan(&self, plan: &[PlacementChange]) {
         let mut added: BTreeMap<&MemberName, i64> = BTreeMap::new();
         for row in plan {
@@ -343,7 +344,8 @@ impl Federation {
         }
     }
 
-    /// The workloads that would lack something after the loss of a member: by a forecast of all losses, and by one simulation for each.
+    /// The workloads that would lack something after the loss of a member: by a forecast of all
+    /// losses, and by one simulation for each.
     fn short_of_room(&mut self) -> [BTreeSet<WorkloadKey>; 2] {
         self.state.voters.clear();
         self.state.index = self.index;

@@ -592,7 +592,8 @@ fn what_may_move_and_goes_by_room_moves_once_to_who_has_none_of_it() {
 }
 
 proptest! {
-    /// Several workloads share the room of members, and each makes room for the others when it moves.
+    /// Several workloads share the room of members, and each makes room for the others when it
+    /// moves.
     #[test]
     fn what_may_move_comes_to_rest(
         members in prop::collection::vec((1_u32..16, 0_u64..3, any::<bool>()), 2..6),

@@ -1,4 +1,5 @@
-//! Which failures a workload survives: somebody else may host it, and a quorum is left that can decide so.
+//! Which failures a workload survives: somebody else may host it, and a quorum is left that can
+//! decide so.
 
 use super::*;
 use crate::{id::NodeId, state::Seat};

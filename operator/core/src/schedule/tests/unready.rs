@@ -212,7 +212,8 @@ fn pods_that_find_no_node_go_where_there_is_room() {
 }
 
 proptest! {
-    /// Whatever becomes unready, when, and where: what is ready is not taken away, and nothing is too much or too little.
+    /// Whatever becomes unready, when, and where: what is ready is not taken away, and nothing is
+    /// too much or too little.
     #[test]
     fn what_is_ready_is_never_taken_away(
         events in prop::collection::vec((0_usize..3, 0_u32..7, 1_u64..90), 1..20),

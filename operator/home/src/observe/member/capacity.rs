@@ -1,4 +1,5 @@
-//! This cluster's free capacity, measured from its nodes, pods and quotas and reported to the planner.
+//! This cluster's free capacity, measured from its nodes, pods and quotas and reported to the
+//! planner.
 //!
 //! ```text
 //!  watch of nodes  ─┐
@@ -7,8 +8,8 @@
 //!  slice, reports  ─┘   (hanse-core)
 //! ```
 //!
-//! While a list is incomplete nothing is reported, and the last report stays: an incomplete list would show used capacity as free. Pods that have
-//! ended are not in the watch.
+//! While a list is incomplete nothing is reported, and the last report stays: an incomplete list
+//! would show used capacity as free. Pods that have ended are not in the watch.
 //!
 //! In a cluster with a node autoscaler, only the quotas are watched.
 
@@ -64,7 +65,8 @@ pub fn report_capacity<'a>(
     report_capacity_with(client, uplink, policy, &[], stop)
 }
 
-/// The same for a cluster whose new nodes can have only `elastic_resources`, unless that list is empty.
+/// The same for a cluster whose new nodes can have only `elastic_resources`, unless that list is
+/// empty.
 #[doc(hidden)]
 #[must_use]
 pub fn report_capacity_with<'a>(
@@ -203,7 +205,8 @@ impl<'a> Reporter<'a> {
             .set_quota((namespace, name), exists.then_some(data));
     }
 
-    /// Reports the measured capacity. Returns the time of the next report that is due even without a change.
+    /// Reports the measured capacity. Returns the time of the next report that is due even without
+    /// a change.
     fn report(&mut self) -> Option<Instant> {
         let now = self.started.elapsed();
         let mut waiting = self.measure.waiting();
@@ -216,7 +219,8 @@ impl<'a> Reporter<'a> {
                 (placement.epoch, applied)
             });
             self.covered.observe(now, rows);
-            // An older leader would take a member that is never full and says more than that for one without nodes.
+            // An older leader would take a member that is never full and says more than that for
+            // one without nodes.
             if slice.federation.level >= Level::QUOTAS {
                 (quotas, on_demand) = (self.measure.quotas(), self.on_demand.clone());
             }
@@ -240,7 +244,8 @@ impl<'a> Reporter<'a> {
     }
 }
 
-/// The pods that should run here and could not be made. Each kind is a row of its own; more rows than may be reported are left out.
+/// The pods that should run here and could not be made. Each kind is a row of its own; more rows
+/// than may be reported are left out.
 fn absent_pods(slice: &Slice, reports: &Reports) -> Demands {
     let placements = slice.placements.iter();
     let absent = placements.filter_map(|(key, placement)| {

@@ -1,4 +1,5 @@
-//! The `HostingPolicy` of the chart's values. Helm cannot create it, because the same release brings its CRD.
+//! The `HostingPolicy` of the chart's values. Helm cannot create it, because the same release
+//! brings its CRD.
 
 use hanse_crds::HostingPolicy;
 use hanse_operator_member::cluster::{CallError, agenda::backoff, applying, bounded, optional};

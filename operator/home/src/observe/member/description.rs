@@ -1,8 +1,8 @@
 //! This cluster's own `Member` object: its owner's description of it.
 //!
-//! If the object is missing it is created once: from the ledger if the ledger has a description of this member,
-//! otherwise from the operator's settings. From then on the object is authoritative, and its description is proposed to
-//! the ledger.
+//! If the object is missing it is created once: from the ledger if the ledger has a description of
+//! this member, otherwise from the operator's settings. From then on the object is authoritative,
+//! and its description is proposed to the ledger.
 
 use std::sync::Arc;
 
@@ -41,8 +41,9 @@ enum Decision {
     Describe(Attributes),
 }
 
-/// The last proposed description and the index at which the ledger accepted it: an older slice does not show it yet. A
-/// rejected description has the largest index, because only a change can make it acceptable.
+/// The last proposed description and the index at which the ledger accepted it: an older slice does
+/// not show it yet. A rejected description has the largest index, because only a change can make it
+/// acceptable.
 type LastProposal = Option<(Attributes, u64)>;
 
 /// The observer of this cluster's own `Member` object.
@@ -129,7 +130,8 @@ impl Own<'_> {
         }
     }
 
-    /// The memory that this member publishes. A federation below the level of that field could not read it.
+    /// The memory that this member publishes. A federation below the level of that field could not
+    /// read it.
     fn memory_at(&self, slice: Option<&Slice>) -> u64 {
         let is_known = level(slice) >= Level::BOUNDED_OWNERS;
         if is_known { self.memory } else { 0 }

@@ -1,8 +1,9 @@
 //! The grants of this cluster: its owner's permissions for other owners to run workloads here.
 //!
-//! The grants of all `HostingPolicy` objects, in the order of their names, are published twice: at once to the host's
-//! own enforcement ([`Terms`](hanse_operator_member::cluster::terms::Terms)), and through the ledger to the planner. The first never waits for the
-//! second. Nothing is published until the watch has read the first list.
+//! The grants of all `HostingPolicy` objects, in the order of their names, are published twice: at
+//! once to the host's own enforcement ([`Terms`](hanse_operator_member::cluster::terms::Terms)),
+//! and through the ledger to the planner. The first never waits for the second. Nothing is
+//! published until the watch has read the first list.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -72,7 +73,8 @@ async fn collect(
             guests.completed().await;
         }
         let named = guests.under_own_names();
-        // A guest whose new namespace is deleted must not return to the outdated claims in its old namespace.
+        // A guest whose new namespace is deleted must not return to the outdated claims in its old
+        // namespace.
         moved.retain(|it| kept.contains(it));
         moved.extend(kept.intersection(&named).cloned());
         let mut changing: Vec<_> = kept
@@ -123,8 +125,8 @@ fn kept_names(hosting: &Hosting) -> BTreeSet<Tenant> {
     .collect()
 }
 
-/// Whether a workload of the tenant may run here, or has writes that no other member has. Its claims cannot move to another namespace,
-/// so it keeps the namespace that it has.
+/// Whether a workload of the tenant may run here, or has writes that no other member has. Its
+/// claims cannot move to another namespace, so it keeps the namespace that it has.
 fn may_run(tenant: &Tenant, slice: Option<&Slice>) -> bool {
     slice.is_none_or(|slice| {
         let mut placements = tenant.rows(&slice.placements);
@@ -144,8 +146,8 @@ pub(crate) struct NamedGrant {
     pub(crate) grant: Grant,
 }
 
-/// All grants of this cluster, in the order in which they are evaluated: by the names of the policies, and within a
-/// policy as written. A policy that cannot be read grants nothing.
+/// All grants of this cluster, in the order in which they are evaluated: by the names of the
+/// policies, and within a policy as written. A policy that cannot be read grants nothing.
 pub(crate) fn named_grants(policies: &Watched<WholePolicy>) -> Vec<NamedGrant> {
     let mut all = Vec::new();
     for ((_, name), policy) in policies.all() {
@@ -194,7 +196,8 @@ async fn publish(
     publication: &watch::Sender<Publication>,
 ) {
     let mut slices = uplink.slice();
-    // Before the first slice the level is not known, and grants without quotas would erase the quotas that the ledger has.
+    // Before the first slice the level is not known, and grants without quotas would erase the
+    // quotas that the ledger has.
     if slices.wait_for(Option::is_some).await.is_err() {
         return;
     }

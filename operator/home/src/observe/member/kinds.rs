@@ -1,7 +1,10 @@
-//! The kinds that this cluster serves, published to the planner, so that no workload is placed here whose kinds this cluster lacks.
+//! The kinds that this cluster serves, published to the planner, so that no workload is placed here
+//! whose kinds this cluster lacks.
 //!
-//! A watch of CRDs triggers the discovery: at once, and again while the API server catches up with an established CRD. The kinds of an aggregated API are polled at the interval [`LOOK_AGAIN`]. Where the API server says that its
-//! knowledge of a group is out of date, the group's last known kinds stay.
+//! A watch of CRDs triggers the discovery: at once, and again while the API server catches up with
+//! an established CRD. The kinds of an aggregated API are polled at the interval [`LOOK_AGAIN`].
+//! Where the API server says that its knowledge of a group is out of date, the group's last known
+//! kinds stay.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -54,7 +57,8 @@ async fn publish(client: &Client, uplink: &Uplink, mut definitions: watch::Recei
     let mut failures = 0;
     let mut slices = uplink.slice();
     let mut looks = SETTLING.iter();
-    // Before the first slice the level is not known, and kinds without versions would erase the versions that the ledger has.
+    // Before the first slice the level is not known, and kinds without versions would erase the
+    // versions that the ledger has.
     if slices.wait_for(Option::is_some).await.is_err() {
         return;
     }

@@ -1,7 +1,7 @@
 //! The loop that turns annotations into commands. Each kind of request has a [`Handler`].
 //!
-//! A running operator decides each request once, however often the answer meets a conflict: a second proposal could restart pods again,
-//! or undo a newer request of another cluster.
+//! A running operator decides each request once, however often the answer meets a conflict: a
+//! second proposal could restart pods again, or undo a newer request of another cluster.
 
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 /// The tries to write an answer in one round. Each status update in between is a conflict.
 const ANSWER_TRIES: usize = 8;
 
-/// The objects whose requests are decided at once, so that a slow API call holds up no other request.
+/// The objects whose requests are decided at once, so that a slow API call holds up no other
+/// request.
 const AT_ONCE: usize = 4;
 
 /// One annotation.
@@ -143,7 +144,8 @@ fn requests_in<H: Handler>(handler: &H, object: &H::Object) -> Vec<Request> {
     requests
 }
 
-/// The object, if it still has the request. Asks the API server, because the watch can show a request that is answered or withdrawn.
+/// The object, if it still has the request. Asks the API server, because the watch can show a
+/// request that is answered or withdrawn.
 async fn with_request<H: Handler>(
     handler: &H,
     (namespace, name): &ObjectKey,
@@ -153,7 +155,8 @@ async fn with_request<H: Handler>(
     Ok(object.filter(|it| it.annotations().get(&request.annotation) == Some(&request.text)))
 }
 
-/// Removes the annotation or writes the rejection into it, unless its user has changed it meanwhile.
+/// Removes the annotation or writes the rejection into it, unless its user has changed it
+/// meanwhile.
 async fn answer<H: Handler>(
     handler: &H,
     key: &ObjectKey,
@@ -290,7 +293,8 @@ mod tests {
         }
     }
 
-    /// The number of proposals in five looks at a cache that has the request. No request is left in the server.
+    /// The number of proposals in five looks at a cache that has the request. No request is left in
+    /// the server.
     async fn proposals(server: Server) -> usize {
         let server = Arc::new(Mutex::new(server));
         let (counter, mut verdicts) = (Counter::new(server.clone(), false), Verdicts::new());

@@ -1,8 +1,8 @@
-//! Signs each `Inspection` and each `Session` as a request of this member's owner, sends it to its host, and writes the encrypted response
-//! into its status.
+//! Signs each `Inspection` and each `Session` as a request of this member's owner, sends it to its
+//! host, and writes the encrypted response into its status.
 //!
-//! The API server's RBAC has authorized the object, so it can name only workloads of its own namespace. An `Inspection` with the
-//! label of a question goes to [`questions`] instead.
+//! The API server's RBAC has authorized the object, so it can name only workloads of its own
+//! namespace. An `Inspection` with the label of a question goes to [`questions`] instead.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -182,7 +182,8 @@ async fn round<K: Kind>(
     Ok(Next::After(KEPT_FOR))
 }
 
-/// The path at which the API server passes the plugin on to an operator, by the first Service that fences ask.
+/// The path at which the API server passes the plugin on to an operator, by the first Service that
+/// fences ask.
 fn path_to(cluster: &Cluster, uplink: &Uplink, meeting: &Meeting) -> Option<String> {
     let (host, port) = cluster
         .fence

@@ -1,9 +1,10 @@
 //! Answers the CLI's requests for invitations.
 //!
-//! The CLI reaches the federation only through the API server: it creates a `Secret` labelled `requested`. This module
-//! makes a key pair, proposes its public half to the ledger, and writes the token with the private half into the same
-//! `Secret`, labelled `issued`; or a reason, labelled `refused`. Only users who may read Secrets in the operator's
-//! namespace can invite. The token is never logged.
+//! The CLI reaches the federation only through the API server: it creates a `Secret` labelled
+//! `requested`. This module makes a key pair, proposes its public half to the ledger, and writes
+//! the token with the private half into the same `Secret`, labelled `issued`; or a reason, labelled
+//! `refused`. Only users who may read Secrets in the operator's namespace can invite. The token is
+//! never logged.
 
 use std::time::Duration;
 
@@ -34,8 +35,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long an invitation is valid if the request has no `expiresAfter`.
 const DEFAULT_EXPIRY: Duration = Duration::from_hours(1);
-/// The shortest validity leaves a person time to use the invitation. The longest limits how long a key in an inbox is
-/// valid.
+/// The shortest validity leaves a person time to use the invitation. The longest limits how long a
+/// key in an inbox is valid.
 const EXPIRY_LIMITS: (Duration, Duration) = (Duration::from_mins(1), Duration::from_hours(30 * 24));
 
 /// A request for an invitation.
@@ -79,7 +80,8 @@ async fn round(
     let Some(Ok(secret)) = secrets.get(&key) else {
         return Next::Done;
     };
-    // The answer is put into the cache before the watch shows it, so that no request is answered twice.
+    // The answer is put into the cache before the watch shows it, so that no request is answered
+    // twice.
     let open = secret
         .labels()
         .get(names::INVITATION_LABEL)

@@ -1,9 +1,11 @@
-//! This owner's votes: the annotations `endorse.hanse.dev/OWNER`, `expel.hanse.dev/OWNER` and `readmit.hanse.dev/OWNER` on the
-//! `Federation`. The annotations `erase.hanse.dev/MEMBER` and `hanse.dev/restore-workload`, with the value `NAMESPACE/NAME`, take the same way.
+//! This owner's votes: the annotations `endorse.hanse.dev/OWNER`, `expel.hanse.dev/OWNER` and
+//! `readmit.hanse.dev/OWNER` on the `Federation`. The annotations `erase.hanse.dev/MEMBER` and
+//! `hanse.dev/restore-workload`, with the value `NAMESPACE/NAME`, take the same way.
 //!
-//! An annotation is removed when the ledger has the vote, and replaced by the reason if the ledger rejects it. A vote to expel stays
-//! until most voters confirm the expulsion, and goes to each voter directly too: the leader may be of that owner. So its rejection
-//! goes into a second annotation.
+//! An annotation is removed when the ledger has the vote, and replaced by the reason if the ledger
+//! rejects it. A vote to expel stays until most voters confirm the expulsion, and goes to each
+//! voter directly too: the leader may be of that owner. So its rejection goes into a second
+//! annotation.
 
 use std::time::Duration;
 
@@ -72,7 +74,8 @@ impl Votes<'_> {
         parse(annotation, text).or_else(|| parse_kept_copy(self.cluster, annotation, text))
     }
 
-    /// Waits until the status has the entry at `index`, because the CLI reads the outcome from the status.
+    /// Waits until the status has the entry at `index`, because the CLI reads the outcome from the
+    /// status.
     async fn status_reaches(&self, index: u64) -> bool {
         let key = (String::new(), names::FEDERATION_NAME.to_owned());
         let height = || self.federations.get(&key)?.ok()?.status.as_ref()?.height;
@@ -172,7 +175,8 @@ fn objection_to(vote: &str) -> String {
     format!("{}{vote}", names::VOTE_OBJECTION_PREFIX)
 }
 
-/// Tells the plugin why the leader rejects the vote in the annotation `name`. After a failure, the next rejection writes it.
+/// Tells the plugin why the leader rejects the vote in the annotation `name`. After a failure, the
+/// next rejection writes it.
 async fn note_objection(cluster: &Cluster, name: &str, why: &str) {
     let api: Api<Federation> = Api::all(cluster.client.clone());
     let objection = objection_to(name);

@@ -1,8 +1,9 @@
 //! Answers the CLI's questions: the reasons for a placement, and the effects of a change.
 //!
-//! The CLI reaches the federation only through the API server: it creates a `ConfigMap` labelled `asked`. This module asks the
-//! leader, writes the answer into the same `ConfigMap`, and labels it `answered`. Nothing is changed by a question, and the leader
-//! answers about workloads of this member's owner only. A user who may not write `ConfigMap`s asks through an `Inspection`.
+//! The CLI reaches the federation only through the API server: it creates a `ConfigMap` labelled
+//! `asked`. This module asks the leader, writes the answer into the same `ConfigMap`, and labels it
+//! `answered`. Nothing is changed by a question, and the leader answers about workloads of this
+//! member's owner only. A user who may not write `ConfigMap`s asks through an `Inspection`.
 
 use hanse_core::{
     command::Attributes,
@@ -43,7 +44,8 @@ use crate::observe::{
     workloads::{definitions::Definitions, sealing::Sealing},
 };
 
-/// The largest answer, in bytes: with it the `ConfigMap` is below the 1 MiB that an API server takes. An `Inspection` takes as much.
+/// The largest answer, in bytes: with it the `ConfigMap` is below the 1 MiB that an API server
+/// takes. An `Inspection` takes as much.
 const MAX_ANSWER_BYTES: usize = 900 * 1024;
 
 /// Observes until `stop`.
@@ -87,7 +89,8 @@ async fn round(
     let Some(Ok(map)) = maps.get(&key) else {
         return Next::Done;
     };
-    // The answer is put into the cache before the watch shows it, so that no question is answered twice.
+    // The answer is put into the cache before the watch shows it, so that no question is answered
+    // twice.
     let label = map.labels().get(names::QUESTION_LABEL);
     if label.map(String::as_str) != Some(names::QUESTION_ASKED) {
         return Next::Done;
@@ -234,7 +237,8 @@ async fn ask_for_viewer(
     uplink: &Uplink,
     object: &Inspection,
 ) -> Result<Answer, String> {
-    // In any other namespace, the right to create an Inspection covers only the workloads of that namespace.
+    // In any other namespace, the right to create an Inspection covers only the workloads of that
+    // namespace.
     if object.metadata.namespace.as_deref() != Some(cluster.namespace.as_str()) {
         return Err(format!(
             "it answers questions only in its own namespace: use --operator-namespace {}",

@@ -1,4 +1,5 @@
-//! Revoking a member: the annotation `hanse.dev/revoke: "true"` on another cluster's `Member` object.
+//! Revoking a member: the annotation `hanse.dev/revoke: "true"` on another cluster's `Member`
+//! object.
 
 use std::time::Duration;
 
@@ -78,8 +79,8 @@ impl Handler for Revocations<'_> {
     }
 }
 
-/// The member to revoke. Only a row that mirrors another cluster requests a revocation, and only until the ledger has
-/// revoked the member.
+/// The member to revoke. Only a row that mirrors another cluster requests a revocation, and only
+/// until the ledger has revoked the member.
 fn to_revoke(object: &Member, slice: &Slice) -> Option<MemberName> {
     let name: MemberName = object.name_any().parse().ok()?;
     let mirrored = object.labels().contains_key(names::MIRRORED_LABEL);

@@ -1,9 +1,9 @@
-//! Changes the federation's timings: the annotation `hanse.dev/timings: "8s/1s"` on the `Federation` object of any
-//! cluster of the owner that founded it.
+//! Changes the federation's timings: the annotation `hanse.dev/timings: "8s/1s"` on the
+//! `Federation` object of any cluster of the owner that founded it.
 //!
-//! The annotation is a request: it is removed once the ledger has accepted the timings. Otherwise two clusters with
-//! different requests would change the timings in turn for ever. A rejected request stays, with the reason in the
-//! condition `Configured`.
+//! The annotation is a request: it is removed once the ledger has accepted the timings. Otherwise
+//! two clusters with different requests would change the timings in turn for ever. A rejected
+//! request stays, with the reason in the condition `Configured`.
 
 use hanse_core::{command::Command, state::Outcome, timings::Timings};
 use hanse_crds::{Federation, names};

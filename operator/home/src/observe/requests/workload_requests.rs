@@ -1,7 +1,9 @@
-//! This owner's requests about one `FederatedWorkload`: the annotations `hanse.dev/data-request` and `hanse.dev/rollout`.
+//! This owner's requests about one `FederatedWorkload`: the annotations `hanse.dev/data-request`
+//! and `hanse.dev/rollout`.
 //!
-//! An annotation is no part of the specification, so it works in every cluster of the owner and under `GitOps`. It is removed when the
-//! ledger has the decision, and replaced by the reason if the decision is rejected.
+//! An annotation is no part of the specification, so it works in every cluster of the owner and
+//! under `GitOps`. It is removed when the ledger has the decision, and replaced by the reason if
+//! the decision is rejected.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Makes the limits of a bundle's main workload hold for its companions.
 //!
-//! A companion is narrowed before it is sealed and signed, so the ledger and the hosts treat it like any other workload. Its object in the
-//! home keeps the limits that its author wrote, so the companion follows a main workload that is widened again.
+//! A companion is narrowed before it is sealed and signed, so the ledger and the hosts treat it
+//! like any other workload. Its object in the home keeps the limits that its author wrote, so the
+//! companion follows a main workload that is widened again.
 
 use hanse_core::{
     id::WorkloadKey,
@@ -21,7 +22,8 @@ pub(super) fn main_of<'a>(
     main.filter(|row| !row.removed)
 }
 
-/// Whether most voters have the version of a companion's main workload that the slice has. An older version may have wider limits.
+/// Whether most voters have the version of a companion's main workload that the slice has. An older
+/// version may have wider limits.
 pub(super) async fn is_main_current(
     uplink: &Uplink,
     slice: &Slice,
@@ -44,9 +46,11 @@ pub(super) async fn is_main_current(
     uplink.certify(current).await.is_ok()
 }
 
-/// The rules with which an edit of a companion is proposed. The error is the rest of a sentence that begins with the main workload.
+/// The rules with which an edit of a companion is proposed. The error is the rest of a sentence
+/// that begins with the main workload.
 ///
-/// The values of a new revision wait for the main workload of that revision, which may allow fewer readers.
+/// The values of a new revision wait for the main workload of that revision, which may allow fewer
+/// readers.
 pub(super) fn rules_for_edit(
     written: &WorkloadSpec,
     stored: Option<&WorkloadSpec>,
@@ -64,7 +68,8 @@ pub(super) fn rules_for_edit(
     narrowed.map_err(|why| format!("has limits that conflict with this workload's, because {why}: set the limits only on the main workload"))
 }
 
-/// The rules of a stored companion whose own rules are `own`. If the limits conflict, no other owner keeps the right to read it.
+/// The rules of a stored companion whose own rules are `own`. If the limits conflict, no other
+/// owner keeps the right to read it.
 pub(super) fn rules_for_renewal(own: &PlacementRules, main: &PlacementRules) -> PlacementRules {
     own.within(main).unwrap_or_else(|_| PlacementRules {
         owners: HostOwners(Some([].into())),

@@ -1,6 +1,8 @@
-//! Writes the live objects of a source into `spec.manifests`, and its Secrets into `spec.references`. From there, they are handled like any edit.
+//! Writes the live objects of a source into `spec.manifests`, and its Secrets into
+//! `spec.references`. From there, they are handled like any edit.
 //!
-//! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
+//! A version is captured once it is ready and has lasted for one period, so a broken or
+//! half-applied upgrade stays in the source.
 
 mod guards;
 mod pages;
@@ -51,7 +53,8 @@ use super::{Observer, gitops};
 
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// The namespaces whose sources are read at once. Each namespace gets one look at a time, so that it cannot delay the others.
+/// The namespaces whose sources are read at once. Each namespace gets one look at a time, so that
+/// it cannot delay the others.
 const LOOKS_AT_ONCE: usize = 8;
 
 /// The pause of a source whose namespace is being read. A look takes about this long.
@@ -184,8 +187,9 @@ impl Observer<'_> {
         is_wanted.then_some((object, source))
     }
 
-    /// Whether the primary is in another member. A deletion waits for its return, and the looks go on meanwhile, because a mistake in
-    /// the source has to show in the status and to stop an automatic return.
+    /// Whether the primary is in another member. A deletion waits for its return, and the looks go
+    /// on meanwhile, because a mistake in the source has to show in the status and to stop an
+    /// automatic return.
     fn runs_outside_source(&self, key: &ObjectKey) -> bool {
         let (key, slice) = (self.workload_key(key), self.uplink.slice().borrow().clone());
         key.zip(slice).is_some_and(|(key, slice)| {
@@ -256,7 +260,8 @@ impl Observer<'_> {
         look
     }
 
-    /// Records the age of a version before that version is captured. Returns whether the ledger has all that it needs.
+    /// Records the age of a version before that version is captured. Returns whether the ledger has
+    /// all that it needs.
     async fn note_watermark(
         &self,
         key: &ObjectKey,
@@ -294,7 +299,8 @@ impl Observer<'_> {
             });
     }
 
-    /// Whether the workload has this version. A new process knows the captured Secrets only from its second look on.
+    /// Whether the workload has this version. A new process knows the captured Secrets only from
+    /// its second look on.
     fn is_captured(&self, key: &ObjectKey, object: &FederatedWorkload, capture: &Capture) -> bool {
         let secrets = self.sealing.shareable.captured.lock();
         capture.has_version_of(&object.spec.manifests)
@@ -320,7 +326,8 @@ impl Observer<'_> {
         Some(spec.manifests)
     }
 
-    /// Fails for a Secret that was created anew with other values. Helm creates the Secret of a hook anew in each upgrade.
+    /// Fails for a Secret that was created anew with other values. Helm creates the Secret of a
+    /// hook anew in each upgrade.
     async fn check_secrets(
         &self,
         key: &ObjectKey,
@@ -371,7 +378,8 @@ impl Observer<'_> {
             self.workload_key(key).and_then(|key| slice.workload(&key)),
         );
         if owned.is_some_and(|owned| owned.keepers().next().is_some()) {
-            // The Secrets of a new release must not replace the sealed values of the kept copy after a restore.
+            // The Secrets of a new release must not replace the sealed values of the kept copy
+            // after a restore.
             self.sealing.shareable.captured.lock().remove(key);
             return Err(Kind::Upgrading.because("a deleted workload of this name has a kept copy"));
         }

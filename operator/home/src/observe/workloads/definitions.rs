@@ -1,8 +1,9 @@
-//! This cluster's CRDs, which say whether a kind scales and which field has its replica count. This module also has the groups of
-//! jurisdictions from this cluster's settings.
+//! This cluster's CRDs, which say whether a kind scales and which field has its replica count. This
+//! module also has the groups of jurisdictions from this cluster's settings.
 //!
-//! The definitions are watched without their schemas, which nothing here reads. A workload is read only after they are known,
-//! and read again when they change ([`workloads`](super)); the paths that they define become part of the specification.
+//! The definitions are watched without their schemas, which nothing here reads. A workload is read
+//! only after they are known, and read again when they change ([`workloads`](super)); the paths
+//! that they define become part of the specification.
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -30,7 +31,8 @@ use crate::observe::convert;
 /// Definitions per page of a list: each may have a schema of a megabyte.
 const PAGE: u32 = 20;
 
-/// How long workloads wait for the first list. After that a custom kind scales once its definition is seen.
+/// How long workloads wait for the first list. After that a custom kind scales once its definition
+/// is seen.
 const KNOWN_WITHIN: Duration = Duration::from_secs(10);
 
 /// A `CustomResourceDefinition` without its schemas.
@@ -128,7 +130,8 @@ impl Definitions {
         before != known
     }
 
-    /// The specification that an object asks for, in a federation of this level. `before` is the ledger's version.
+    /// The specification that an object asks for, in a federation of this level. `before` is the
+    /// ledger's version.
     pub(in crate::observe) fn spec_of(
         &self,
         spec: &FederatedWorkloadSpec,

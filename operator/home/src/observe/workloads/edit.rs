@@ -1,26 +1,31 @@
 //! The decision about one `FederatedWorkload`, from the object and the ledger's row.
 //!
-//! Pure: [`decide`] turns [`Facts`] into a [`Plan`], which `workloads` executes. Two facts take calls to the voters, so they are
-//! left out at first. If the decision depends on such a fact, the plan asks for it, and the caller decides again.
+//! Pure: [`decide`] turns [`Facts`] into a [`Plan`], which `workloads` executes. Two facts take
+//! calls to the voters, so they are left out at first. If the decision depends on such a fact, the
+//! plan asks for it, and the caller decides again.
 //!
 //! # Telling an edit from a write of the operator
 //!
-//! The operator writes the annotation `hanse.dev/synced: "<generation>:<digest>"` in the same update as the spec that
-//! it describes. While the spec still has that digest, the object is unedited. If the digest differs, a user edited the
-//! object on top of that generation. A new object has no annotation and is an edit of generation 0.
+//! The operator writes the annotation `hanse.dev/synced: "<generation>:<digest>"` in the same
+//! update as the spec that it describes. While the spec still has that digest, the object is
+//! unedited. If the digest differs, a user edited the object on top of that generation. A new
+//! object has no annotation and is an edit of generation 0.
 //!
 //! # A workload that is no longer in the ledger
 //!
-//! Hosts never treat a missing row as a removal. The object here is only a copy of a row, so it is deleted when the row
-//! was removed, but only on proof. Generations are log indices: an object that carries generation `g` of this
-//! federation was committed at index `g`. If a slice at an index of at least `g` lacks the row, a removal was committed
-//! in between, because nothing else removes a row. Two conditions follow. The federation must be the same (annotation
-//! `hanse.dev/federation`): a federation founded anew does not have the older generations and treats the objects as
-//! new. The slice must be at least as new as `g`: an older slice proves nothing. An object without the annotation is
-//! new, and so is a copy under another name, or an object that was restored in its home: the annotation `hanse.dev/object` names another object.
+//! Hosts never treat a missing row as a removal. The object here is only a copy of a row, so it is
+//! deleted when the row was removed, but only on proof. Generations are log indices: an object that
+//! carries generation `g` of this federation was committed at index `g`. If a slice at an index of
+//! at least `g` lacks the row, a removal was committed in between, because nothing else removes a
+//! row. Two conditions follow. The federation must be the same (annotation `hanse.dev/federation`):
+//! a federation founded anew does not have the older generations and treats the objects as new. The
+//! slice must be at least as new as `g`: an older slice proves nothing. An object without the
+//! annotation is new, and so is a copy under another name, or an object that was restored in its
+//! home: the annotation `hanse.dev/object` names another object.
 //!
-//! A ledger that went on without a majority of its voters (docs/adr/0026) may lack their last decisions. So it proves nothing about
-//! generations that its replica had not reached: an object that carries such a generation is an edit on top of the ledger's version.
+//! A ledger that went on without a majority of its voters (docs/adr/0026) may lack their last
+//! decisions. So it proves nothing about generations that its replica had not reached: an object
+//! that carries such a generation is an edit on top of the ledger's version.
 
 use std::{fmt, str::FromStr};
 
@@ -138,18 +143,22 @@ pub(crate) enum Eviction {
     Definition,
 }
 
-/// This process's writes and proposals for an object, which the watch or the slice may not show yet.
+/// This process's writes and proposals for an object, which the watch or the slice may not show
+/// yet.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Memory {
     /// The mark that this process last wrote into the object.
     pub(crate) synced: Option<Synced>,
     /// A specification that the ledger rejected as invalid, and the reason.
     pub(crate) rejected: Option<(Digest, String)>,
-    /// The request that the ledger refused for a reason that may pass, and when: a specification, or `None` for the removal.
+    /// The request that the ledger refused for a reason that may pass, and when: a specification,
+    /// or `None` for the removal.
     pub(crate) refused: Option<(Option<Digest>, Instant)>,
-    /// The deletion that also deleted its object: an Event says so when the object is written again.
+    /// The deletion that also deleted its object: an Event says so when the object is written
+    /// again.
     pub(crate) evicted: Option<Eviction>,
-    /// The index at which the ledger accepted its removal; an older slice does not show the removal.
+    /// The index at which the ledger accepted its removal; an older slice does not show the
+    /// removal.
     pub(crate) decided: u64,
     /// The ledger's versions since a `GitOps` object last equalled it.
     pub(crate) lag: Lag,
@@ -198,7 +207,8 @@ pub(super) struct Facts<'a> {
     pub(super) version: Option<Version>,
     /// The object's namespace, if it belongs to a guest.
     pub(super) guest_namespace: Option<&'a str>,
-    /// The position in `traffic` of a host name that is in no zone and would replace a working name.
+    /// The position in `traffic` of a host name that is in no zone and would replace a working
+    /// name.
     pub(super) misspelt_name: Option<usize>,
     pub(super) sealed: Sealed,
 }
@@ -218,10 +228,12 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// How the object's specification compares with the ledger's once it is sealed and narrowed to its main workload.
+/// How the object's specification compares with the ledger's once it is sealed and narrowed to its
+/// main workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sealed {
-    /// It has no Secrets, no `rollout` and no main workload, so the ledger would store it as it is written.
+    /// It has no Secrets, no `rollout` and no main workload, so the ledger would store it as it is
+    /// written.
     AsWritten,
     /// [`Plan::CompareSealed`] has not asked for the comparison yet.
     NotCompared,
@@ -235,14 +247,16 @@ pub(super) enum Sealed {
 pub(super) enum Plan {
     /// Execute the decision, once the voters have certified the row that it rests on.
     Execute(Decision),
-    /// Report the host name at this position in `traffic`, and retry: a member may still publish its zone.
+    /// Report the host name at this position in `traffic`, and retry: a member may still publish
+    /// its zone.
     RefuseName(usize),
     /// Retry: a guest has the name of the namespace here, and must not read a copy of the workload.
     AwaitNamespace,
     GitOps(Action),
     /// Fill in [`Facts::version`], and decide again.
     FindVersion,
-    /// Fill in [`Facts::sealed`], and decide again. If the specifications differ, the edit on top of `base` is overruled.
+    /// Fill in [`Facts::sealed`], and decide again. If the specifications differ, the edit on top
+    /// of `base` is overruled.
     CompareSealed {
         base: Generation,
     },
@@ -268,11 +282,13 @@ pub(crate) enum Decision {
     },
     /// The ledger is ahead of an unedited object: write the ledger's specification into the object.
     Follow,
-    /// The ledger accepted another edit before this user's: write the ledger's specification and publish an Event.
+    /// The ledger accepted another edit before this user's: write the ledger's specification and
+    /// publish an Event.
     Overrule { base: Generation },
     /// A user deleted the object, which had this generation: propose the removal.
     Remove { seen: Generation },
-    /// The object is deleted with its namespace or its definition: remove the finalizer, and mirror the workload again later.
+    /// The object is deleted with its namespace or its definition: remove the finalizer, and mirror
+    /// the workload again later.
     Evict(Eviction),
     /// The workload was removed in another cluster: delete the copy.
     Drop,
@@ -287,7 +303,8 @@ impl Decision {
     }
 }
 
-/// Decides about one workload in three stages. Each stage may replace the decision of the stage before it.
+/// Decides about one workload in three stages. Each stage may replace the decision of the stage
+/// before it.
 pub(super) fn decide(facts: &Facts<'_>) -> Plan {
     let decision = against_ledger(facts.object, facts.memory, facts.view);
     match applied::plan(facts, decision) {
@@ -296,7 +313,8 @@ pub(super) fn decide(facts: &Facts<'_>) -> Plan {
     }
 }
 
-/// The last stage: refuses proposals from a guest's namespace or with a misspelt name, and looks again at an overruled edit.
+/// The last stage: refuses proposals from a guest's namespace or with a misspelt name, and looks
+/// again at an overruled edit.
 fn screen(facts: &Facts<'_>, decision: Decision) -> Plan {
     match (decision, facts.guest_namespace, facts.misspelt_name) {
         (Decision::Guard | Decision::Put { .. }, Some(namespace), _) => {
@@ -314,8 +332,8 @@ fn screen(facts: &Facts<'_>, decision: Decision) -> Plan {
     }
 }
 
-/// Overrules an edit, unless it differs from the ledger only in that its values are in clear, or in the limits of its main workload.
-/// In that case two clusters have applied the same file.
+/// Overrules an edit, unless it differs from the ledger only in that its values are in clear, or in
+/// the limits of its main workload. In that case two clusters have applied the same file.
 fn overrule(facts: &Facts<'_>, base: Generation) -> Plan {
     match (facts.sealed, facts.object, facts.view.owned) {
         (Sealed::NotCompared, ..) => Plan::CompareSealed { base },
@@ -380,7 +398,8 @@ pub(super) fn newest(left: Option<Synced>, right: Option<Synced>) -> Option<Sync
     }
 }
 
-/// The slice does not show this cluster's last commit yet. A different spec in the object is an edit on top of that commit.
+/// The slice does not show this cluster's last commit yet. A different spec in the object is an
+/// edit on top of that commit.
 fn while_stale(object: &Written, synced: Synced, memory: &Memory) -> Decision {
     match &object.spec {
         Ok(spec) if spec.digest() != synced.digest => {
@@ -390,7 +409,8 @@ fn while_stale(object: &Written, synced: Synced, memory: &Memory) -> Decision {
     }
 }
 
-/// The ledger may lack this cluster's last commit, so the object is proposed again on top of the ledger's version.
+/// The ledger may lack this cluster's last commit, so the object is proposed again on top of the
+/// ledger's version.
 fn while_missing(object: &Written, memory: &Memory, owned: Option<&OwnedWorkload>) -> Decision {
     let owned = owned.filter(|row| !row.removed);
     match &object.spec {
@@ -425,7 +445,8 @@ fn while_deleting(
         Some(owned) => {
             let is_keeper = |member| owned.keepers().any(|(keeper, _)| keeper == member);
             let mut hosts = owned.hosts.iter();
-            // A host without a lease cannot confirm now; it receives the removal when it attaches again.
+            // A host without a lease cannot confirm now; it receives the removal when it attaches
+            // again.
             if hosts.any(|(member, host)| host.removing && host.lease_held && !is_keeper(member)) {
                 Decision::Wait
             } else {

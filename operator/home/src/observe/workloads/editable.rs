@@ -1,7 +1,8 @@
 //! Makes the copy of a workload look as if a user had applied it. Pure.
 //!
-//! `kubectl apply` removes only the fields in its last-applied annotation, and a server-side apply only the fields of its own manager.
-//! The write that changes a field makes the operator its manager, so a second write hands `spec` over.
+//! `kubectl apply` removes only the fields in its last-applied annotation, and a server-side apply
+//! only the fields of its own manager. The write that changes a field makes the operator its
+//! manager, so a second write hands `spec` over.
 
 use hanse_crds::{FederatedWorkload, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
@@ -60,7 +61,8 @@ pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
     json!({"metadata": metadata})
 }
 
-/// Gives the fields of `spec` to the manager that has applied the workload here before, or else to kubectl.
+/// Gives the fields of `spec` to the manager that has applied the workload here before, or else to
+/// kubectl.
 fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
     let appliers = entries
         .iter_mut()
@@ -81,7 +83,8 @@ fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
     }
 }
 
-/// Moves kubectl's fields of `spec` to the manager that applies the `GitOps` annotation. Its commits could not remove a field that kubectl shares.
+/// Moves kubectl's fields of `spec` to the manager that applies the `GitOps` annotation. Its
+/// commits could not remove a field that kubectl shares.
 fn give_to_gitops(entries: &mut [ManagedFieldsEntry]) {
     let annotation = format!("f:{}", names::GITOPS_ANNOTATION);
     let mut kubectl = None;

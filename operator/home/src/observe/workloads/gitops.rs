@@ -1,8 +1,10 @@
-//! The state of a workload that several clusters apply from one repository (annotation `hanse.dev/gitops`). Pure.
+//! The state of a workload that several clusters apply from one repository (annotation
+//! `hanse.dev/gitops`). Pure.
 //!
-//! A `GitOps` controller reverts every change to its object, and that revert would count as an edit. So the operator never rewrites or
-//! deletes such an object. Only the home proposes its edits. Another cluster proposes an edit if the ledger has never had that version and
-//! the home cannot apply it, and so becomes the home. [`decide`](super::edit::decide) applies these rules.
+//! A `GitOps` controller reverts every change to its object, and that revert would count as an
+//! edit. So the operator never rewrites or deletes such an object. Only the home proposes its
+//! edits. Another cluster proposes an edit if the ledger has never had that version and the home
+//! cannot apply it, and so becomes the home. [`decide`](super::edit::decide) applies these rules.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,14 +17,16 @@ use hanse_crds::{FederatedWorkload, condition, names};
 use kube::ResourceExt as _;
 use tokio::time::Instant;
 
-/// A home counts as idle if it applies nothing for this long both before and after an edit here. Argo CD polls every three minutes.
+/// A home counts as idle if it applies nothing for this long both before and after an edit here.
+/// Argo CD polls every three minutes.
 const HOME_APPLIES_WITHIN: Duration = Duration::from_mins(10);
 
 /// The versions of the ledger that a lagging cluster recognizes.
 const REMEMBERED_VERSIONS: usize = 8;
 
-/// Annotation of the operator: the last `metadata.generation` whose `spec` the ledger has had. The digest in `hanse.dev/synced` cannot
-/// say that, because the specification of one object depends on the ledger's current version.
+/// Annotation of the operator: the last `metadata.generation` whose `spec` the ledger has had. The
+/// digest in `hanse.dev/synced` cannot say that, because the specification of one object depends on
+/// the ledger's current version.
 const RECORDED_ANNOTATION: &str = "hanse.dev/gitops-recorded";
 
 pub(super) fn is_enabled(object: &FederatedWorkload) -> bool {
@@ -88,9 +92,11 @@ impl Divergence {
 /// The memory of an object since it last equalled the ledger.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Lag {
-    /// The ledger's versions, the oldest first. Their owner signed each, and most voters had it as the current version.
+    /// The ledger's versions, the oldest first. Their owner signed each, and most voters had it as
+    /// the current version.
     versions: Vec<(Generation, Arc<WorkloadSpec>)>,
-    /// The digest in the ledger, `None` after a deletion, and when this process first saw it. A renewal keeps the digest.
+    /// The digest in the ledger, `None` after a deletion, and when this process first saw it. A
+    /// renewal keeps the digest.
     ledger: Option<(Option<Digest>, Instant)>,
     /// The object's `metadata.generation` that waits, and since when.
     edit: Option<(i64, Instant)>,
@@ -101,7 +107,8 @@ pub(crate) struct Lag {
 pub(super) enum Takeover {
     /// No other member is a living home.
     Now,
-    /// The home is lost, and the edit would delete data. An older commit that the home skipped must not do that.
+    /// The home is lost, and the edit would delete data. An older commit that the home skipped must
+    /// not do that.
     IfNewer,
     /// The home lives.
     WhenIdle,
@@ -153,12 +160,14 @@ pub(super) enum Action {
     HandOver,
     /// Annotate the object: the ledger has had its `spec`.
     Record,
-    /// Annotate the object: its `spec`, which has this digest, is the ledger's version of this generation.
+    /// Annotate the object: its `spec`, which has this digest, is the ledger's version of this
+    /// generation.
     Mark {
         generation: Generation,
         digest: Digest,
     },
-    /// Report that the ledger has a later version from this member, and renew that version if a renewal is due.
+    /// Report that the ledger has a later version from this member, and renew that version if a
+    /// renewal is due.
     Supersede(MemberName),
     /// Report the divergence. With a duration, decide again after that time.
     Leave(Divergence, Option<Duration>),
@@ -190,8 +199,9 @@ impl Lag {
         first_seen(&mut self.ledger, None, now);
     }
 
-    /// The object equals `owned`, so a later edit back to an earlier version is a revert. An unproven version is not remembered: it may be
-    /// a commit that is still to come, which would then look superseded.
+    /// The object equals `owned`, so a later edit back to an earlier version is a revert. An
+    /// unproven version is not remembered: it may be a commit that is still to come, which would
+    /// then look superseded.
     pub(super) fn catch_up(&mut self, owned: &OwnedWorkload, is_proven: bool, now: Instant) {
         if is_proven {
             self.note_version(owned, now);
@@ -210,7 +220,8 @@ impl Lag {
     /// `edit` is the object's generation.
     pub(super) fn turn(&mut self, edit: i64, takeover: Takeover, now: Instant) -> Turn {
         let edited = first_seen(&mut self.edit, edit, now);
-        // An edit from about the time of the ledger's version may be an older commit that the home skipped.
+        // An edit from about the time of the ledger's version may be an older commit that the home
+        // skipped.
         let is_newer = self
             .ledger
             .is_some_and(|(_, changed)| changed + HOME_APPLIES_WITHIN <= edited);

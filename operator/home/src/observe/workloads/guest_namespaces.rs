@@ -1,4 +1,5 @@
-//! The namespaces of guests. A `FederatedWorkload` in such a namespace does not speak for this cluster's owner.
+//! The namespaces of guests. A `FederatedWorkload` in such a namespace does not speak for this
+//! cluster's owner.
 
 use std::collections::BTreeSet;
 

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use super::edit::{Eviction, Memory, Synced};
 
-/// The memory of one object. It ends with the object, except for the fields that concern the name: `decided` and `evicted`.
+/// The memory of one object. It ends with the object, except for the fields that concern the name:
+/// `decided` and `evicted`.
 #[derive(Debug, Clone, Default)]
 struct Remembered {
     uid: Option<String>,
@@ -36,11 +37,12 @@ impl Memories {
         std::mem::take(&mut *self.waiting.lock())
     }
 
-    /// The memory of this object. The memory of an earlier object of the same name is dropped, except for the fields that concern
-    /// the name.
+    /// The memory of this object. The memory of an earlier object of the same name is dropped,
+    /// except for the fields that concern the name.
     ///
-    /// An object that is older than the operator's last write into it comes from a backup of the API server, or from a list that was read
-    /// meanwhile: nobody has edited the write away, so the remembered mark is left out.
+    /// An object that is older than the operator's last write into it comes from a backup of the
+    /// API server, or from a list that was read meanwhile: nobody has edited the write away, so the
+    /// remembered mark is left out.
     pub(super) fn recall(&self, at: &ObjectKey, object: Option<&FederatedWorkload>) -> Memory {
         let uid = object.and_then(|object| object.metadata.uid.clone());
         let mut memories = self.objects.lock();

@@ -1,7 +1,8 @@
 //! The pause between the resealings of a workload that one reader causes. Pure.
 //!
-//! A reader can withdraw and restore its grant, or rotate its key, as often as it likes. Each resealing uses up key shares and restarts the
-//! copying of data. The pause exposes nothing: the reader knows the present values already, and new values always get a new key.
+//! A reader can withdraw and restore its grant, or rotate its key, as often as it likes. Each
+//! resealing uses up key shares and restarts the copying of data. The pause exposes nothing: the
+//! reader knows the present values already, and new values always get a new key.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +25,8 @@ const FORGOTTEN_AFTER: Duration = Duration::from_hours(48);
 pub(crate) struct Pace(BTreeMap<MemberName, (Instant, Duration)>);
 
 impl Pace {
-    /// How long the resealing for these former readers waits. It does not wait if any of them is outside its pause.
+    /// How long the resealing for these former readers waits. It does not wait if any of them is
+    /// outside its pause.
     pub(super) fn rest(&self, retired: &BTreeSet<MemberName>, now: Instant) -> Option<Duration> {
         let rests = retired.iter().map(|member| match self.0.get(member) {
             Some((resealed, pause)) => (*resealed + *pause).saturating_duration_since(now),

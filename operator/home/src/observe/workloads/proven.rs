@@ -16,7 +16,8 @@ use super::{
 const NOT_IN_LEDGER: &str = "the leader says that this workload is gone, and most voters know of no deletion by its owner, so the object stays: delete it, or remove its annotation 'hanse.dev/synced' to create the workload again";
 
 impl Observer<'_> {
-    /// Whether `decision` rests on more than the leader's word. `synced` is the newest mark of the object.
+    /// Whether `decision` rests on more than the leader's word. `synced` is the newest mark of the
+    /// object.
     pub(super) async fn is_proven(
         &self,
         round: &Round<'_>,
@@ -59,8 +60,8 @@ impl Observer<'_> {
             && (is_newer() || self.is_current(round, owned).await)
     }
 
-    /// Whether a cluster of this owner signed the leader's row of a workload. Once written here, the row would count as the owner's,
-    /// because the next edit signs the whole specification.
+    /// Whether a cluster of this owner signed the leader's row of a workload. Once written here,
+    /// the row would count as the owner's, because the next edit signs the whole specification.
     pub(super) async fn is_genuine(
         &self,
         slice: &Slice,

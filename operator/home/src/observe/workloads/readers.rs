@@ -1,4 +1,5 @@
-//! Shares the keys of this owner's Secrets with members that become eligible, and notes the readers of each workload.
+//! Shares the keys of this owner's Secrets with members that become eligible, and notes the readers
+//! of each workload.
 //!
 //! Every cluster of the owner does this, so a late member gets its key while the home is down.
 

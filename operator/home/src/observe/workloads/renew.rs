@@ -1,5 +1,6 @@
-//! Proposes a workload again although no user has edited it, because a referenced object has changed, a key is retired, its Secrets are still in clear,
-//! or its main workload has other limits.
+//! Proposes a workload again although no user has edited it, because a referenced object has
+//! changed, a key is retired, its Secrets are still in clear, or its main workload has other
+//! limits.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -30,7 +31,8 @@ use crate::observe::PROPOSE_AGAIN;
 
 const WERE_IN_CLEAR: &str = "its Secrets are sealed now. Until now every voter could read them, and older backups still hold them: change their values";
 
-/// The warning for the users of a workload whose old key these members have. `None` if there is no such member.
+/// The warning for the users of a workload whose old key these members have. `None` if there is no
+/// such member.
 fn known_to(members: &BTreeSet<MemberName>) -> Option<String> {
     let names: Vec<_> = members.iter().take(8).map(ToString::to_string).collect();
     (!names.is_empty()).then(|| format!("its Secrets are sealed with a new key. The old key is known to {}, which may no longer host it or has rotated its own key: change the values", names.join(", ")))
@@ -70,7 +72,8 @@ impl Observer<'_> {
         }
     }
 
-    /// Whether this cluster looks after the workload: as its home, or as the first living cluster after the home was revoked.
+    /// Whether this cluster looks after the workload: as its home, or as the first living cluster
+    /// after the home was revoked.
     fn is_steward(&self, slice: &Slice, owned: &OwnedWorkload) -> bool {
         let here = &self.cluster.member;
         let first = || {
@@ -100,7 +103,8 @@ impl Observer<'_> {
         }
     }
 
-    /// How long the resealing for `retired` waits. It never waits for a cluster of this owner or for a revoked member.
+    /// How long the resealing for `retired` waits. It never waits for a cluster of this owner or
+    /// for a revoked member.
     fn pause(
         &self,
         round: &Round<'_>,
@@ -118,7 +122,8 @@ impl Observer<'_> {
         memory.pace.rest(retired, Instant::now())
     }
 
-    /// Marks all workloads when a member is revoked, because that ends the pause before a resealing.
+    /// Marks all workloads when a member is revoked, because that ends the pause before a
+    /// resealing.
     pub(super) fn mark_revocations(
         &self,
         seen: &Slice,
@@ -136,7 +141,8 @@ impl Observer<'_> {
         }
     }
 
-    /// Marks the companions of each edited main workload, and all companions when another cluster of this owner loses its lease.
+    /// Marks the companions of each edited main workload, and all companions when another cluster
+    /// of this owner loses its lease.
     pub(super) fn mark_companions(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
         let is_held = |slice: &Slice, member: &MemberName| {
             let row = slice.members.get(member);
@@ -166,10 +172,11 @@ impl Observer<'_> {
         }
     }
 
-    /// The rules that this cluster has to give a companion, if the ledger has other rules. `is_synced` says that the object has no edit.
+    /// The rules that this cluster has to give a companion, if the ledger has other rules.
+    /// `is_synced` says that the object has no edit.
     ///
-    /// Only the home knows the companion's own rules, so only the home widens it. While the home is lost, the home of the main workload
-    /// narrows it.
+    /// Only the home knows the companion's own rules, so only the home widens it. While the home is
+    /// lost, the home of the main workload narrows it.
     fn due_rules(
         &self,
         round: &Round<'_>,
@@ -197,7 +204,8 @@ impl Observer<'_> {
         (rules != owned.spec.placement).then_some(rules)
     }
 
-    /// Renews a workload. `None` if nothing is due. `synced` is the mark of an object that equals the ledger.
+    /// Renews a workload. `None` if nothing is due. `synced` is the mark of an object that equals
+    /// the ledger.
     pub(super) async fn renew(
         &self,
         round: &Round<'_>,
@@ -277,7 +285,8 @@ impl Observer<'_> {
         } else {
             known_to(&(&retired | &shut_out))
         };
-        // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
+        // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses
+        // values in clear.
         let kept = synced.filter(|_| is_home);
         let command = Command::PutWorkload {
             key: round.key.clone(),
@@ -291,8 +300,8 @@ impl Observer<'_> {
         Ok(Some(step))
     }
 
-    /// Proposes a renewal. Then publishes the warning `exposure`, and moves the mark `kept` to the new generation.
-    /// The step is [`Step::Again`] only if the ledger has accepted the renewal.
+    /// Proposes a renewal. Then publishes the warning `exposure`, and moves the mark `kept` to the
+    /// new generation. The step is [`Step::Again`] only if the ledger has accepted the renewal.
     async fn propose_renewal(
         &self,
         round: &Round<'_>,

@@ -1,4 +1,5 @@
-//! Executes one decision about one `FederatedWorkload`: writes the object, or proposes to the ledger.
+//! Executes one decision about one `FederatedWorkload`: writes the object, or proposes to the
+//! ledger.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -39,7 +40,8 @@ mod copy;
 mod leftovers;
 pub(super) mod removal;
 
-/// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
+/// How long a companion waits for its main workload before its status shows a problem. `kubectl`
+/// applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
 
 /// Why a round could not execute its decision.
@@ -92,7 +94,8 @@ impl Round<'_> {
         {
             return Ok(wait);
         }
-        // The problem stays while the object is invalid, waits, or leads to a proposal. A proposal clears the problem itself.
+        // The problem stays while the object is invalid, waits, or leads to a proposal. A proposal
+        // clears the problem itself.
         if !matches!(
             decision,
             Decision::Invalid { .. }
@@ -236,7 +239,8 @@ impl Round<'_> {
         Ok(Step::Finished(Next::Done))
     }
 
-    /// Replaces the whole list of finalizers, so the object must still have the version that the list was read from.
+    /// Replaces the whole list of finalizers, so the object must still have the version that the
+    /// list was read from.
     async fn patch_finalizers(
         &self,
         object: &FederatedWorkload,
@@ -256,7 +260,8 @@ impl Round<'_> {
         let call = api.patch(self.key.name.as_str(), &params, &patch);
         // If the object was deleted meanwhile, there is nothing to write.
         if let Some(answer) = optional(call).await? {
-            // Without its last finalizer an object that is being deleted is gone, and the watch may have said so already.
+            // Without its last finalizer an object that is being deleted is gone, and the watch may
+            // have said so already.
             let gone =
                 answer.metadata.deletion_timestamp.is_some() && answer.finalizers().is_empty();
             if !gone {
@@ -266,8 +271,9 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The pause before a recently refused request is proposed again. `asked` is a specification's digest, or `None` for the removal.
-    /// The request's problem stays until the ledger accepts the request. The problem of any other request is cleared.
+    /// The pause before a recently refused request is proposed again. `asked` is a specification's
+    /// digest, or `None` for the removal. The request's problem stays until the ledger accepts the
+    /// request. The problem of any other request is cleared.
     fn rest(&self, asked: Option<Digest>) -> Option<Step> {
         let refused = self.memories.recall(self.at, self.object).refused;
         let Some((_, at)) = refused.filter(|(refused, _)| *refused == asked) else {
@@ -278,7 +284,8 @@ impl Round<'_> {
         (!rest.is_zero()).then_some(Step::Finished(Next::After(rest)))
     }
 
-    /// Narrows a companion to the limits of its main workload. Returns the end of the round if the companion cannot be proposed now.
+    /// Narrows a companion to the limits of its main workload. Returns the end of the round if the
+    /// companion cannot be proposed now.
     async fn narrow(
         &self,
         spec: &mut WorkloadSpec,
@@ -308,7 +315,8 @@ impl Round<'_> {
         }
     }
 
-    /// Ends the round of a companion that does not fit its main workload. A change of the main workload starts the next round.
+    /// Ends the round of a companion that does not fit its main workload. A change of the main
+    /// workload starts the next round.
     fn await_main(&self, digest: Digest, message: String) -> Step {
         let since = match self.memories.recall(self.at, self.object).awaits_main {
             Some((waiting, since)) if waiting == digest => since,
@@ -333,7 +341,8 @@ impl Round<'_> {
         let digest = spec.digest();
         let stored = self.owned.filter(|row| !row.removed).map(|row| &*row.spec);
         if self.index < base.0 && (spec.has_secrets() || spec.rollout.is_some()) {
-            // Placeholders stand for the values of `base`, and a revision succeeds the revisions of `base`.
+            // Placeholders stand for the values of `base`, and a revision succeeds the revisions of
+            // `base`.
             return Ok(self.wait_for_newer());
         }
         if let Some(step) = Box::pin(self.narrow(&mut spec, stored, digest)).await {
@@ -369,7 +378,8 @@ impl Round<'_> {
     fn rejected(&self, object: &FederatedWorkload, digest: Digest, rejection: &Rejection) -> Step {
         let generation = object.metadata.generation;
         match rejection {
-            // A newer slice will show the edit that was accepted before, or that the old workload is removed.
+            // A newer slice will show the edit that was accepted before, or that the old workload
+            // is removed.
             Rejection::Conflict { .. } | Rejection::BeingRemoved => Step::Finished(Next::Retry),
             Rejection::Invalid { reason } if older::cause_in(reason) == Cause::OverQuota => {
                 self.remember(|memory| memory.refused = Some((Some(digest), Instant::now())));
@@ -405,8 +415,8 @@ impl Round<'_> {
         self.memories.remember(self.at, self.object, change);
     }
 
-    /// Writes the generation of the object's spec into the annotation, even if the object has changed meanwhile: an
-    /// edit made since then is on top of this generation.
+    /// Writes the generation of the object's spec into the annotation, even if the object has
+    /// changed meanwhile: an edit made since then is on top of this generation.
     pub(super) async fn note_synced(
         &self,
         object: &FederatedWorkload,

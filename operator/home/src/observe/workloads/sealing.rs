@@ -1,5 +1,5 @@
-//! Turns a specification as a user wrote it into the specification of the ledger: references read, earlier revisions added, values
-//! sealed.
+//! Turns a specification as a user wrote it into the specification of the ledger: references read,
+//! earlier revisions added, values sealed.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,8 @@ use hanse_operator_member::{
 
 use super::{bundle::main_of, shareable::Shareable};
 
-/// Seals the specifications of this cluster. In each method `stored` is the workload in the ledger, with a verified signature.
+/// Seals the specifications of this cluster. In each method `stored` is the workload in the ledger,
+/// with a verified signature.
 pub(in crate::observe) struct Sealing<'a> {
     cluster: &'a Cluster,
     uplink: &'a Uplink,
@@ -42,7 +43,8 @@ impl Draft {
         !self.needs_circle() || self.spec.sealed.is_some()
     }
 
-    /// Followers derive their password from the circle's key, so `data` needs a circle without any value.
+    /// Followers derive their password from the circle's key, so `data` needs a circle without any
+    /// value.
     fn needs_circle(&self) -> bool {
         !self.values.0.is_empty() || self.spec.data.is_some()
     }
@@ -86,8 +88,8 @@ impl<'a> Sealing<'a> {
         self.finish(key, draft).await
     }
 
-    /// `stored` with `rules`, if given, and with the current values of the references that were read here.
-    /// With `needs_new_key` the ciphertext is replaced in any case.
+    /// `stored` with `rules`, if given, and with the current values of the references that were
+    /// read here. With `needs_new_key` the ciphertext is replaced in any case.
     pub(super) async fn renewed(
         &self,
         key: &WorkloadKey,
@@ -100,7 +102,8 @@ impl<'a> Sealing<'a> {
             spec.placement = rules;
         }
         self.read_references(key, &mut spec, Some(stored))?;
-        // A changed reference would begin the running rollout again, or bring back manifests that were rolled back.
+        // A changed reference would begin the running rollout again, or bring back manifests that
+        // were rolled back.
         if let Some(rules) = &stored.rollout
             && let Some(progress) = self.progress(key)
             && progress.stable != stored.revision()
@@ -147,7 +150,8 @@ impl<'a> Sealing<'a> {
             .collect())
     }
 
-    /// The specification for a question. A question shares no key, so values for another audience are withheld.
+    /// The specification for a question. A question shares no key, so values for another audience
+    /// are withheld.
     pub(in crate::observe) async fn for_question(
         &self,
         key: &WorkloadKey,
@@ -178,7 +182,8 @@ impl<'a> Sealing<'a> {
         Ok(draft.spec)
     }
 
-    /// Whether `written` is the version `stored`, wherever its references were read. `None` if the key for its values is not available now.
+    /// Whether `written` is the version `stored`, wherever its references were read. `None` if the
+    /// key for its values is not available now.
     pub(super) async fn equals(
         &self,
         key: &WorkloadKey,
@@ -271,7 +276,8 @@ impl<'a> Sealing<'a> {
         Ok(draft)
     }
 
-    /// An edit in a cluster without the key, such as a rescue cluster. A host finds each value by its placeholder, wherever that stands.
+    /// An edit in a cluster without the key, such as a rescue cluster. A host finds each value by
+    /// its placeholder, wherever that stands.
     fn with_stored_ciphertext(
         &self,
         key: &WorkloadKey,
@@ -290,7 +296,8 @@ impl<'a> Sealing<'a> {
         })
     }
 
-    /// Numbers the revision of `spec`, and adds the earlier revisions of `stored`, whose sealed values are `values`.
+    /// Numbers the revision of `spec`, and adds the earlier revisions of `stored`, whose sealed
+    /// values are `values`.
     fn add_revisions(
         &self,
         key: &WorkloadKey,
@@ -335,7 +342,8 @@ impl<'a> Sealing<'a> {
         Ok(draft.spec)
     }
 
-    /// Whether another living member follows this reference. Two clusters that apply one file would otherwise take it from each other.
+    /// Whether another living member follows this reference. Two clusters that apply one file would
+    /// otherwise take it from each other.
     fn is_read_elsewhere(&self, reference: &Manifest) -> bool {
         let source = reference
             .reference_source()
@@ -350,7 +358,8 @@ impl<'a> Sealing<'a> {
         })
     }
 
-    /// Fills in the references that are new or were read here. A reference without an object here keeps its stored values.
+    /// Fills in the references that are new or were read here. A reference without an object here
+    /// keeps its stored values.
     fn read_references(
         &self,
         key: &WorkloadKey,

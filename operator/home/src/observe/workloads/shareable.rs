@@ -1,5 +1,6 @@
-//! The Secrets and `ConfigMap`s that workloads may refer to. Only objects with the label `hanse.dev/shareable: "true"` are watched, so a
-//! reference reads no other object. A workload with a source also has the Secrets of its last capture.
+//! The Secrets and `ConfigMap`s that workloads may refer to. Only objects with the label
+//! `hanse.dev/shareable: "true"` are watched, so a reference reads no other object. A workload with
+//! a source also has the Secrets of its last capture.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +55,8 @@ impl Shareable {
             .cloned()
     }
 
-    /// `reference` with the type and the values of its object here; `None` if there is no such shareable object.
+    /// `reference` with the type and the values of its object here; `None` if there is no such
+    /// shareable object.
     pub(super) fn read(
         &self,
         reference: &Manifest,

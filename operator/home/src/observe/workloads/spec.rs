@@ -28,7 +28,8 @@ pub(crate) fn spec_of(
     Ok(spec)
 }
 
-/// The same without the checks of its author, which may be stricter now than when a copy was written.
+/// The same without the checks of its author, which may be stricter now than when a copy was
+/// written.
 pub(super) fn copied_spec(
     spec: &FederatedWorkloadSpec,
     namespace: &Namespace,

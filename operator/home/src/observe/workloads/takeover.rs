@@ -1,4 +1,5 @@
-//! The calls that a `GitOps` object needs: finding its [`Version`] before the decision, and executing an [`Action`] after it.
+//! The calls that a `GitOps` object needs: finding its [`Version`] before the decision, and
+//! executing an [`Action`] after it.
 
 use hanse_core::{
     per_host::changed_keys,
@@ -35,8 +36,9 @@ impl Observer<'_> {
         }
     }
 
-    /// Finds the object's version in the ledger, in its past, or in neither, and remembers the ledger's state.
-    /// `None` if the voters do not certify that state, or the key for the comparison is not available now.
+    /// Finds the object's version in the ledger, in its past, or in neither, and remembers the
+    /// ledger's state. `None` if the voters do not certify that state, or the key for the
+    /// comparison is not available now.
     pub(super) async fn find_version(
         &self,
         round: &Round<'_>,
@@ -90,7 +92,8 @@ impl Observer<'_> {
         Some(self.new_version(round, object, takeover))
     }
 
-    /// The version of an edit that the ledger has not had. The first call for an edit starts its waiting time.
+    /// The version of an edit that the ledger has not had. The first call for an edit starts its
+    /// waiting time.
     fn new_version(
         &self,
         round: &Round<'_>,
@@ -103,8 +106,9 @@ impl Observer<'_> {
         Version::New(turn)
     }
 
-    /// Whether the owner signed `owned`, and most voters had it as the current version. A forged or replayed version would make a new
-    /// commit look superseded. The voters are not asked again about the version that is remembered.
+    /// Whether the owner signed `owned`, and most voters had it as the current version. A forged or
+    /// replayed version would make a new commit look superseded. The voters are not asked again
+    /// about the version that is remembered.
     async fn is_proven_version(
         &self,
         round: &Round<'_>,

@@ -1,7 +1,7 @@
 //! The owner of the profiles: the operator's `ServiceAccount`.
 //!
-//! `helm uninstall` deletes the account, whereas it keeps the CRDs and the `Federation`. Every client may ask for its own name and UID,
-//! so this needs no permission.
+//! `helm uninstall` deletes the account, whereas it keeps the CRDs and the `Federation`. Every
+//! client may ask for its own name and UID, so this needs no permission.
 
 use hanse_operator_member::cluster::{CallError, Cluster, bounded};
 use k8s_openapi::{

@@ -1,4 +1,5 @@
-//! The `ClusterProfile` of a member, and the next write that brings the stored object closer to it. Pure.
+//! The `ClusterProfile` of a member, and the next write that brings the stored object closer to it.
+//! Pure.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +17,14 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-/// `spec.clusterManager.name`. It is immutable, so it identifies Hanse's profiles even after a user has edited the label.
+/// `spec.clusterManager.name`. It is immutable, so it identifies Hanse's profiles even after a user
+/// has edited the label.
 const MANAGER: &str = "hanse";
 const MANAGER_LABEL: &str = "x-k8s.io/cluster-manager";
 const HEALTHY: &str = "ControlPlaneHealthy";
 
-/// The API's limit for the name of a property, in characters. The key of a member's label may be longer. Values have at most 63
-/// characters, and the API allows 1024.
+/// The API's limit for the name of a property, in characters. The key of a member's label may be
+/// longer. Values have at most 63 characters, and the API allows 1024.
 const LONGEST_PROPERTY_NAME: usize = 253;
 
 /// The status, reason and message of `ControlPlaneHealthy`.
@@ -36,7 +38,8 @@ pub(super) struct Profile {
     properties: BTreeMap<String, String>,
 }
 
-/// The profiles that the member `own` publishes, by name. Without a quorum, the slice may be out of date.
+/// The profiles that the member `own` publishes, by name. Without a quorum, the slice may be out of
+/// date.
 pub(super) fn profiles(
     slice: &Slice,
     own: &MemberName,
@@ -174,7 +177,8 @@ fn with_spec(mut object: DynamicObject, question: &Question<'_>) -> DynamicObjec
     object
 }
 
-/// The whole status. It has no `version`, because members do not report their Kubernetes version, and never an access provider.
+/// The whole status. It has no `version`, because members do not report their Kubernetes version,
+/// and never an access provider.
 fn status(wanted: &Profile, stored: &DynamicObject, now: &Time) -> Value {
     let before = stored.data["status"]["conditions"]
         .as_array()

@@ -1,4 +1,5 @@
-//! Keeps the stored `ClusterProfile`s equal to the members: one round for each name whose member or object changed.
+//! Keeps the stored `ClusterProfile`s equal to the members: one round for each name whose member or
+//! object changed.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -33,15 +34,17 @@ use crate::report::{
     standing::{Standing, differs},
 };
 
-/// Concurrent writes. Profiles are not urgent, and thousands of them must not take the API server from workloads.
+/// Concurrent writes. Profiles are not urgent, and thousands of them must not take the API server
+/// from workloads.
 const WRITERS: usize = 2;
 
-/// The least time between two comparisons of all members. The slice changes with every decision of the federation, and a member is
-/// lost only after several seconds.
+/// The least time between two comparisons of all members. The slice changes with every decision of
+/// the federation, and a member is lost only after several seconds.
 const PACE: Duration = Duration::from_secs(1);
 
-/// How long an operator that has just started waits for its first acknowledged heartbeat before it reports that it has no quorum. As
-/// long as one call may take; without the wait, a restart could write every profile twice.
+/// How long an operator that has just started waits for its first acknowledged heartbeat before it
+/// reports that it has no quorum. As long as one call may take; without the wait, a restart could
+/// write every profile twice.
 const QUORUM_WITHIN: Duration = CALL_TIMEOUT;
 
 struct Publisher<'a> {
@@ -50,7 +53,8 @@ struct Publisher<'a> {
     api: Api<DynamicObject>,
     owner: Option<OwnerReference>,
     stored: Watched<DynamicObject>,
-    /// One entry per member. `None` until the members are known: until then nothing is written or deleted.
+    /// One entry per member. `None` until the members are known: until then nothing is written or
+    /// deleted.
     wanted: Mutex<Option<BTreeMap<String, Profile>>>,
     agenda: Agenda<ObjectKey>,
     refused: Refused,
@@ -126,7 +130,8 @@ impl Publisher<'_> {
         }
     }
 
-    /// Marks the names whose profiles differ from the last call; at the first call, all stored names too.
+    /// Marks the names whose profiles differ from the last call; at the first call, all stored
+    /// names too.
     fn want(&self, new: BTreeMap<String, Profile>) {
         let mut wanted = self.wanted.lock();
         let old = wanted.take().unwrap_or_else(|| {

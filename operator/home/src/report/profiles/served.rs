@@ -1,4 +1,5 @@
-//! Whether this cluster serves `ClusterProfile`s, and in which version. One watch of that CRD alone, without its schemas.
+//! Whether this cluster serves `ClusterProfile`s, and in which version. One watch of that CRD
+//! alone, without its schemas.
 
 use hanse_operator_member::cluster::{watched::Watched, watching};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -14,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 const GROUP: &str = "multicluster.x-k8s.io";
 const NAME: &str = "clusterprofiles.multicluster.x-k8s.io";
 
-/// The preferred version first. Both have the fields that the operator writes; `v1alpha1` is deprecated where `v1alpha2` exists.
+/// The preferred version first. Both have the fields that the operator writes; `v1alpha1` is
+/// deprecated where `v1alpha2` exists.
 const VERSIONS: [&str; 2] = ["v1alpha2", "v1alpha1"];
 
 #[derive(Debug, Clone, Deserialize, kube::Resource)]

@@ -1,5 +1,5 @@
-//! Decides which objects a round may apply: each object's scope in this cluster and its owner. The inventory names an object before it is
-//! made.
+//! Decides which objects a round may apply: each object's scope in this cluster and its owner. The
+//! inventory names an object before it is made.
 
 use hanse_core::{
     command::Command,
@@ -29,7 +29,8 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Finds each object's scope and owner, refuses foreign objects, and writes the inventory and the namespace.
+    /// Finds each object's scope and owner, refuses foreign objects, and writes the inventory and
+    /// the namespace.
     pub(super) async fn admit(
         &mut self,
         objects: &mut [BuiltObject],
@@ -37,7 +38,8 @@ impl Round<'_> {
         let before = self.inventory.clone();
         self.inventory.kept = None;
         for built in objects.iter_mut() {
-            // A kind that is not served yet may be served by the time of its wave. A refusal is also reported only then.
+            // A kind that is not served yet may be served by the time of its wave. A refusal is
+            // also reported only then.
             if self.screen(built).await.is_ok() {
                 self.admit_one(built).await;
             }
@@ -53,7 +55,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Checks that this host serves the object's kind and that the workload may create the object. Removes the namespace from a cluster-scoped object.
+    /// Checks that this host serves the object's kind and that the workload may create the object.
+    /// Removes the namespace from a cluster-scoped object.
     pub(super) async fn screen(&self, built: &mut BuiltObject) -> Result<(), CallError> {
         let objects = self.stores.objects;
         let kind = objects.kind(&built.id.group_kind(), &built.version).await?;
@@ -90,7 +93,8 @@ impl Round<'_> {
             || self.stores.live.is_of(&built.id, self.key());
         if let Some(known) = self.inventory.objects.get_mut(&built.id) {
             *known = entry(known.made);
-            // An object is in the inventory while it waits for its wave, so somebody else may have created it since.
+            // An object is in the inventory while it waits for its wave, so somebody else may have
+            // created it since.
             if is_there || !known.made {
                 return;
             }
@@ -147,7 +151,8 @@ impl Round<'_> {
         self.inventory.objects.insert(built.id.clone(), entry(made));
     }
 
-    /// Whether `found` satisfies a reference unchanged: it is the original in a cluster of the owner, or the copy that another workload of the same owner and namespace has applied.
+    /// Whether `found` satisfies a reference unchanged: it is the original in a cluster of the
+    /// owner, or the copy that another workload of the same owner and namespace has applied.
     fn stands_for_reference(
         &self,
         built: &BuiltObject,
@@ -166,7 +171,8 @@ impl Round<'_> {
             }
     }
 
-    /// Whether `found` is shared by several releases: another workload of the same owner and namespace has applied it, or the owner has it in this cluster too.
+    /// Whether `found` is shared by several releases: another workload of the same owner and
+    /// namespace has applied it, or the owner has it in this cluster too.
     fn shares(
         &self,
         built: &BuiltObject,
@@ -184,14 +190,16 @@ impl Round<'_> {
         }
     }
 
-    /// Whether `found` is a Service that stood in for a Service of this owner while its workload ran elsewhere.
+    /// Whether `found` is a Service that stood in for a Service of this owner while its workload
+    /// ran elsewhere.
     fn replaces_stand_in(&self, found: &DynamicObject) -> bool {
         let owner = found.labels().get(names::OWNER_LABEL);
         names::is_stand_in(&found.metadata)
             && owner.is_some_and(|owner| owner == self.key().owner.as_str())
     }
 
-    /// The workload that an object belongs to. An adopted object that its workload has left for good belongs to no workload.
+    /// The workload that an object belongs to. An adopted object that its workload has left for
+    /// good belongs to no workload.
     fn owner_of(&self, found: &DynamicObject) -> Option<WorkloadKey> {
         let owner = workload_of(&found.metadata)?;
         let slice = self.stores.ledger.slice();
@@ -230,7 +238,8 @@ impl Round<'_> {
         }
     }
 
-    /// Marks an object that existed before as adopted. A Namespace that existed before gets no marks at all: any number of workloads may include it.
+    /// Marks an object that existed before as adopted. A Namespace that existed before gets no
+    /// marks at all: any number of workloads may include it.
     pub(super) fn mark_as_found(&self, built: &mut BuiltObject) {
         let entry = self.inventory.objects.get(&built.id);
         if entry.is_none_or(|entry| entry.made) {
@@ -243,8 +252,8 @@ impl Round<'_> {
         }
     }
 
-    /// Writes the inventory, then makes the namespace, so that the inventory always names a namespace made for a guest. No
-    /// namespace is removed meanwhile.
+    /// Writes the inventory, then makes the namespace, so that the inventory always names a
+    /// namespace made for a guest. No namespace is removed meanwhile.
     async fn prepare(&mut self) -> Result<(), (String, CallError)> {
         let cluster = self.stores.cluster;
         let namespaces = self.host.namespaces;
@@ -278,7 +287,8 @@ impl Round<'_> {
         self.verified.fence().is_some() || commands.any(has_fences)
     }
 
-    /// Writes the inventory. The cache is updated before the API server, so that this process can stop the objects that it is about to apply.
+    /// Writes the inventory. The cache is updated before the API server, so that this process can
+    /// stop the objects that it is about to apply.
     pub(super) async fn write_inventory(&self) -> Result<(), (String, CallError)> {
         let known = self.inventory.clone();
         self.stores.inventories.put(self.key(), known);
@@ -286,7 +296,8 @@ impl Round<'_> {
         written.map_err(|error| ("inventory".to_owned(), error))
     }
 
-    /// Admits an object whose kind was not served when the round began, or returns why the object cannot be admitted.
+    /// Admits an object whose kind was not served when the round began, or returns why the object
+    /// cannot be admitted.
     pub(super) async fn admit_late(&mut self, built: &mut BuiltObject) -> Result<(), CallError> {
         self.screen(built).await?;
         self.admit_one(built).await;
@@ -338,7 +349,8 @@ impl Round<'_> {
     }
 }
 
-/// A warning if the object that satisfies a reference in member `here` has other contents than the original. It names no key and no value.
+/// A warning if the object that satisfies a reference in member `here` has other contents than the
+/// original. It names no key and no value.
 fn difference(id: &ObjectId, reference: &Value, found: &Value, here: &str) -> Option<String> {
     let source = reference["metadata"]["annotations"][REFERENCE_ANNOTATION].as_str()?;
     let differs = ["type", "data", "binaryData"]

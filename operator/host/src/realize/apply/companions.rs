@@ -7,11 +7,14 @@ use tokio::time::Instant;
 
 use super::Round;
 
-/// How long the main workload waits for a companion. Afterwards it accepts a companion at another revision, so that a half-applied upgrade prevents no failover. A companion that is not ready counts as a refusal then, so that the main workload can move to another host.
+/// How long the main workload waits for a companion. Afterwards it accepts a companion at another
+/// revision, so that a half-applied upgrade prevents no failover. A companion that is not ready
+/// counts as a refusal then, so that the main workload can move to another host.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Round<'_> {
-    /// Adds a finding if an awaited companion is not ready. Returns whether the main workload may proceed.
+    /// Adds a finding if an awaited companion is not ready. Returns whether the main workload may
+    /// proceed.
     pub(super) fn await_companions(&mut self) -> bool {
         let mut lagging = self.lagging_companions();
         if lagging.is_empty() {

@@ -11,7 +11,8 @@ use super::{Round, admit::content};
 use crate::realize::build::BuiltObject;
 
 impl Round<'_> {
-    /// Refuses an object that reaches beyond the workload's namespace. Adds to the workload's Namespace the labels that it must not lose.
+    /// Refuses an object that reaches beyond the workload's namespace. Adds to the workload's
+    /// Namespace the labels that it must not lose.
     pub(super) async fn confine(&self, built: &mut BuiltObject) -> Result<(), CallError> {
         let (kind, name) = (built.id.group_kind(), &self.verified.consent().namespace);
         let checked = if !built.id.namespace.is_empty() {
@@ -49,7 +50,9 @@ impl Round<'_> {
     }
 }
 
-/// Keeps the pod security labels of a Namespace. Server-side apply removes a label that its only manager leaves out. A workload could otherwise take over a label by raising the level, and then drop it. The label of a guest's namespace has the same manager, and is kept too.
+/// Keeps the pod security labels of a Namespace. Server-side apply removes a label that its only
+/// manager leaves out. A workload could otherwise take over a label by raising the level, and then
+/// drop it. The label of a guest's namespace has the same manager, and is kept too.
 fn keep_labels(built: &mut BuiltObject, current: &Namespace) {
     let is_managed = |key: &str| {
         let entries = current.managed_fields().iter();

@@ -1,4 +1,5 @@
-//! Exponential backoff for reverting objects that somebody else changes repeatedly. Without the backoff, Hanse and another controller would overwrite each other for ever.
+//! Exponential backoff for reverting objects that somebody else changes repeatedly. Without the
+//! backoff, Hanse and another controller would overwrite each other for ever.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,13 +9,16 @@ use tokio::time::Instant;
 
 use crate::realize::objects::id::ObjectId;
 
-/// How many times an object is reverted without a wait. A person's experiment changes an object less often than that.
+/// How many times an object is reverted without a wait. A person's experiment changes an object
+/// less often than that.
 const AT_ONCE: u32 = 5;
 
-/// The longest backoff. After [`AT_ONCE`] reverts, the wait doubles from one second up to this limit.
+/// The longest backoff. After [`AT_ONCE`] reverts, the wait doubles from one second up to this
+/// limit.
 const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
-/// An object that was left alone for so long is no longer contested. This is longer than [`LONGEST_WAIT`].
+/// An object that was left alone for so long is no longer contested. This is longer than
+/// [`LONGEST_WAIT`].
 const FORGOTTEN_AFTER: Duration = Duration::from_mins(10);
 
 /// The number of reverts of each object.
@@ -28,7 +32,8 @@ struct Contest {
 }
 
 impl Contests {
-    /// Counts a revert of a drifted object, if the backoff allows it now. The error is the remaining wait.
+    /// Counts a revert of a drifted object, if the backoff allows it now. The error is the
+    /// remaining wait.
     pub(super) fn set_back(&self, id: &ObjectId) -> Result<(), Duration> {
         let now = Instant::now();
         let mut contests = self.0.lock();
@@ -120,7 +125,8 @@ mod tests {
             let live = serde_json::json!({"metadata": {"managedFields": entries}});
             changed_by(&live).map(str::to_owned)
         };
-        // Times are in whole seconds. Hanse looks at an object after somebody else has changed it, so on a tie the other manager's change is the newer one.
+        // Times are in whole seconds. Hanse looks at an object after somebody else has changed it,
+        // so on a tie the other manager's change is the newer one.
         assert_eq!(changed_by(&entries).as_deref(), Some("argocd-controller"));
         entries.push(entry("hanse", "2026-01-03"));
         assert_eq!(changed_by(&entries).as_deref(), Some("hanse"));

@@ -12,7 +12,8 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Scales and stops existing objects, once for each decision. No fault of any object may block this step.
+    /// Scales and stops existing objects, once for each decision. No fault of any object may block
+    /// this step.
     pub(super) async fn count_first(&mut self, objects: &[BuiltObject], absent: &[ObjectId]) {
         // An object of this name may be another workload's.
         let exists = |id: &ObjectId| self.inventory.objects.contains_key(id);
@@ -52,7 +53,8 @@ impl Round<'_> {
         {
             return Ok(());
         }
-        // Later drift is corrected by applying, except a count that was set through `scale`: its manager would conflict.
+        // Later drift is corrected by applying, except a count that was set through `scale`: its
+        // manager would conflict.
         let is_applied = self.record.objects.contains_key(&built.id);
         if is_applied
             && (scaled_by(&live, &count.path).is_none()
@@ -85,7 +87,8 @@ impl Round<'_> {
         }
         let path = &count.path;
         match path.of(live) {
-            // Only Hanse has set the count so far. Under server-side apply, a field that its only manager omits falls back to its default.
+            // Only Hanse has set the count so far. Under server-side apply, a field that its only
+            // manager omits falls back to its default.
             Some(found) if scaled_by(live, path).is_none() => {
                 path.set(&mut built.object, found.clone());
             }

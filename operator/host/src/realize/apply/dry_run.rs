@@ -1,6 +1,8 @@
-//! Runs the steps of a round, but sends each apply as a server-side dry run. Nothing is stored but the applier's `RoleBinding`.
+//! Runs the steps of a round, but sends each apply as a server-side dry run. Nothing is stored but
+//! the applier's `RoleBinding`.
 //!
-//! A namespace or a CRD of an earlier wave does not exist yet, so an object that needs it is shown as it is written.
+//! A namespace or a CRD of an earlier wave does not exist yet, so an object that needs it is shown
+//! as it is written.
 
 use hanse_core::{
     isolation::RBAC_GROUP,
@@ -23,11 +25,13 @@ use crate::realize::{
     },
 };
 
-/// The most bytes of objects that an answer shows, as JSON. For a further object the answer says only that it changes.
+/// The most bytes of objects that an answer shows, as JSON. For a further object the answer says
+/// only that it changes.
 const MOST_SHOWN: usize = 128 * 1024;
 
 impl Host<'_> {
-    /// The effect of applying `built` on each object. The error says why the workload's namespace cannot be used.
+    /// The effect of applying `built` on each object. The error says why the workload's namespace
+    /// cannot be used.
     pub(crate) async fn dry_run(&self, built: Built<'_>) -> Result<Tried, String> {
         let client = self.stores.client;
         let Built {
@@ -112,7 +116,8 @@ impl Round<'_> {
         Ok((before, after))
     }
 
-    /// Whether the object is a `RoleBinding` to a Role of the workload. The applier can bind only a Role that exists.
+    /// Whether the object is a `RoleBinding` to a Role of the workload. The applier can bind only a
+    /// Role that exists.
     fn brings_role_of(&self, built: &BuiltObject) -> bool {
         let mut manifests = self.verified.spec().manifests.iter();
         built.id.is(RBAC_GROUP, "RoleBinding")
@@ -127,12 +132,14 @@ impl Round<'_> {
         manifests.any(|manifest| manifest.defines() == Some(id.group_kind()))
     }
 
-    /// The effect on an object that the placement does not contain any more; `None` if the object is gone, or would stay.
+    /// The effect on an object that the placement does not contain any more; `None` if the object
+    /// is gone, or would stay.
     async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
         let ledger = self.stores.ledger;
         let (objects, key) = (self.stores.objects, self.key());
         let found = objects.get(id, version).await.ok()??;
-        // An inventory also names objects that were never applied, and somebody else may have taken the name since.
+        // An inventory also names objects that were never applied, and somebody else may have taken
+        // the name since.
         if workload_of(&found.metadata).as_ref() != Some(key) {
             return None;
         }
@@ -188,7 +195,8 @@ fn overlaid(object: &Value, written: &Value) -> Value {
     }
 }
 
-/// Replaces each difference that no longer fits into [`MOST_SHOWN`] with a note that the object changes.
+/// Replaces each difference that no longer fits into [`MOST_SHOWN`] with a note that the object
+/// changes.
 fn shorten(tried: &mut Tried) {
     let mut left = MOST_SHOWN;
     for effect in tried.objects.values_mut() {

@@ -1,5 +1,5 @@
-//! Keeps an upgrade of the operator from restarting pods with a fence or a guard of their volumes: they get the new containers with
-//! their next rollout.
+//! Keeps an upgrade of the operator from restarting pods with a fence or a guard of their volumes:
+//! they get the new containers with their next rollout.
 
 use hanse_core::{
     data::{with_running_database_fence, with_running_guard},
@@ -13,7 +13,8 @@ use super::Round;
 use crate::realize::{build::BuiltObject, objects::Write};
 
 impl Round<'_> {
-    /// Puts the fences and the guard of the running pods into `built`, if nothing else in their template changes.
+    /// Puts the fences and the guard of the running pods into `built`, if nothing else in their
+    /// template changes.
     pub(super) async fn keep_running_fences(
         &self,
         built: &mut BuiltObject,

@@ -1,4 +1,6 @@
-//! Detects edits of immutable fields. API servers and webhooks word that error in many ways, so the test is a dry run: the API server refuses the update, and would accept the object as a new object.
+//! Detects edits of immutable fields. API servers and webhooks word that error in many ways, so the
+//! test is a dry run: the API server refuses the update, and would accept the object as a new
+//! object.
 
 use hanse_core::{
     data::has_other_store,
@@ -13,7 +15,8 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Returns `error` as `Immutable` if recreating the object would help, and as another error if it would not.
+    /// Returns `error` as `Immutable` if recreating the object would help, and as another error if
+    /// it would not.
     pub(super) async fn diagnose(&self, built: &BuiltObject, error: CallError) -> CallError {
         let says_so = matches!(error, CallError::Immutable { .. });
         // A policy that forbids updates must not be evaded by deleting.
@@ -56,7 +59,9 @@ impl Round<'_> {
         }
     }
 
-    /// Returns `error` with the names of the other field managers whose fields make a valid manifest invalid, if there are any. Server-side apply merges their list items and fields with the manifest, and sees no conflict.
+    /// Returns `error` with the names of the other field managers whose fields make a valid
+    /// manifest invalid, if there are any. Server-side apply merges their list items and fields
+    /// with the manifest, and sees no conflict.
     async fn clash(&self, built: &BuiltObject, error: &CallError) -> Option<CallError> {
         let found = match self.stores.objects.get(&built.id, &built.version).await {
             Ok(found) => serde_json::to_value(found).ok()?,
@@ -77,13 +82,15 @@ impl Round<'_> {
         built.on_immutable == OnImmutable::Recreate && self.is_recreatable(built)
     }
 
-    /// Whether a `StatefulSet` gets or loses the mover's stores of its ordinals. That restarts its pods in any case.
+    /// Whether a `StatefulSet` gets or loses the mover's stores of its ordinals. That restarts its
+    /// pods in any case.
     pub(super) fn changes_store(&self, built: &BuiltObject) -> bool {
         let live = self.stores.live.get(&built.id);
         live.is_some_and(|live| has_other_store(&built.object, &live, self.key()))
     }
 
-    /// Whether an object may be deleted and recreated. An object that holds data or other objects is never deleted for an edit.
+    /// Whether an object may be deleted and recreated. An object that holds data or other objects
+    /// is never deleted for an edit.
     fn is_recreatable(&self, built: &BuiltObject) -> bool {
         let id = &built.id;
         let holds_data = id.group_kind().is_volume()

@@ -1,7 +1,8 @@
 //! Leaves a job to the controllers of this cluster once it exists.
 //!
-//! Kueue owns `spec.suspend` of its jobs, and writes node selectors into their templates. So Hanse never writes that field, stops such a job
-//! by deletion, and applies it only once for each manifest.
+//! Kueue owns `spec.suspend` of its jobs, and writes node selectors into their templates. So Hanse
+//! never writes that field, stops such a job by deletion, and applies it only once for each
+//! manifest.
 
 use hanse_core::workload::{Stop, is_under_kueue};
 use hanse_crds::names;
@@ -15,7 +16,8 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Drops `spec.suspend` from the jobs that Kueue is known to manage, and makes deletion their way to stop. Moves them to `absent` if nothing may run here.
+    /// Drops `spec.suspend` from the jobs that Kueue is known to manage, and makes deletion their
+    /// way to stop. Moves them to `absent` if nothing may run here.
     pub(super) fn leave_to_kueue(
         &mut self,
         objects: &mut Vec<BuiltObject>,
@@ -43,7 +45,8 @@ impl Round<'_> {
         }
     }
 
-    /// Returns whether `built` is a job that must not be applied now. Prepares the queue of a job that is about to be created.
+    /// Returns whether `built` is a job that must not be applied now. Prepares the queue of a job
+    /// that is about to be created.
     pub(super) async fn holds_job_back(&mut self, built: &BuiltObject) -> Result<bool, CallError> {
         let objects = self.stores.objects;
         let BuiltObject { id, version, .. } = built;
@@ -85,7 +88,8 @@ impl Round<'_> {
         }
     }
 
-    /// Whether `built` is a custom job with a fence or a guard. These containers name the operator's image, and the job's templates are immutable.
+    /// Whether `built` is a custom job with a fence or a guard. These containers name the
+    /// operator's image, and the job's templates are immutable.
     fn has_operator_image(&self, built: &BuiltObject) -> bool {
         let spec = self.verified.spec();
         built.id.group_kind().is_custom() && (spec.has_fences() || spec.data.is_some())

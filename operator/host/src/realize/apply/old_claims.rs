@@ -14,7 +14,8 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Whether the workload is placed here again before its objects from an earlier placement were removed.
+    /// Whether the workload is placed here again before its objects from an earlier placement were
+    /// removed.
     pub(super) fn has_returned(&self) -> bool {
         let key = self.key();
         let applied = self.stores.inventories.read(key, |known| known.epoch);
@@ -24,7 +25,8 @@ impl Round<'_> {
         })
     }
 
-    /// Records in the inventory an existing PVC of an object that starts here. `before` is the inventory before this round.
+    /// Records in the inventory an existing PVC of an object that starts here. `before` is the
+    /// inventory before this round.
     pub(super) async fn note_old_claims(&mut self, objects: &[BuiltObject], before: &Inventory) {
         let generation = self.verified.placement().generation;
         self.inventory
@@ -63,7 +65,8 @@ impl Round<'_> {
                 .extend(starting.iter().map(|built| built.id.clone()));
             return;
         };
-        // A PVC that was just created has no volume yet, and none of the annotations that binding adds.
+        // A PVC that was just created has no volume yet, and none of the annotations that binding
+        // adds.
         let bound = claims.into_iter().filter(|claim| {
             claim
                 .annotations

@@ -1,4 +1,5 @@
-//! Keeps a workload's author from using the operator's permissions on Secrets, `ServiceAccount`s and policies of others.
+//! Keeps a workload's author from using the operator's permissions on Secrets, `ServiceAccount`s
+//! and policies of others.
 
 use hanse_core::rights::is_adoptable_without_consent;
 use hanse_crds::names;
@@ -12,15 +13,16 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Whether an existing object needs no consent to be adopted, or names this workload in its annotation.
+    /// Whether an existing object needs no consent to be adopted, or names this workload in its
+    /// annotation.
     pub(super) fn has_consent(&self, id: &ObjectId, found: &DynamicObject) -> bool {
         is_adoptable_without_consent(&id.group_kind())
             || found.annotations().get(names::ADOPTABLE_BY_ANNOTATION)
                 == Some(&self.key().to_string())
     }
 
-    /// Refuses to write over a protected object of somebody else, and a Secret that Kubernetes would fill with the token of somebody
-    /// else's `ServiceAccount`.
+    /// Refuses to write over a protected object of somebody else, and a Secret that Kubernetes
+    /// would fill with the token of somebody else's `ServiceAccount`.
     pub(super) async fn check_protected(&self, built: &BuiltObject) -> Result<(), CallError> {
         if let Some(found) = self.find_protected(&built.id, &built.version).await? {
             return Err(self.foreign(&built.id, Some(&found)));
@@ -39,7 +41,8 @@ impl Round<'_> {
         Err(CallError::Refused { code: 403, message })
     }
 
-    /// The object of this name, if it is somebody else's and has not consented. The inventory cannot decide that: it names objects before they are created, and after they were replaced.
+    /// The object of this name, if it is somebody else's and has not consented. The inventory
+    /// cannot decide that: it names objects before they are created, and after they were replaced.
     async fn find_protected(
         &self,
         id: &ObjectId,

@@ -1,4 +1,6 @@
-//! Removes the objects that a placement no longer has. Most stay until their successors are ready, so that the old version keeps serving, and its pods can be recreated, during a rollout that fails.
+//! Removes the objects that a placement no longer has. Most stay until their successors are ready,
+//! so that the old version keeps serving, and its pods can be recreated, during a rollout that
+//! fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +22,8 @@ use crate::realize::{
 const USED_BY_PODS: [&str; 3] = ["ConfigMap", "Secret", "ServiceAccount"];
 
 impl Round<'_> {
-    /// The objects of the inventory, in this namespace or cluster-scoped, that the placement neither contains nor keeps.
+    /// The objects of the inventory, in this namespace or cluster-scoped, that the placement
+    /// neither contains nor keeps.
     fn leftovers(&self, kept: &BTreeSet<ObjectId>) -> BTreeSet<ObjectId> {
         let here = &self.verified.consent().namespace;
         // The id of an object whose kind is not served yet has a namespace in any case.
@@ -39,7 +42,8 @@ impl Round<'_> {
             .collect()
     }
 
-    /// Removes tasks that moved to another host, and hands over the objects that moved to another workload.
+    /// Removes tasks that moved to another host, and hands over the objects that moved to another
+    /// workload.
     pub(super) async fn prune_early(&mut self, kept: &BTreeSet<ObjectId>) {
         let manifests = &self.verified.spec().manifests;
         let (mut moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) =
@@ -72,7 +76,8 @@ impl Round<'_> {
         .await;
     }
 
-    /// Removes the movers of former sets of volumes, because no volume may have two movers. Returns whether they are gone.
+    /// Removes the movers of former sets of volumes, because no volume may have two movers. Returns
+    /// whether they are gone.
     pub(super) async fn prune_movers(&mut self, kept: &BTreeSet<ObjectId>) -> bool {
         let mut movers = self.leftovers(kept);
         movers.retain(|id| id.is("apps", "Deployment") && is_added_by_driver(&id.name, self.key()));
@@ -90,7 +95,8 @@ impl Round<'_> {
             .any(|id| self.inventory.objects.contains_key(id))
     }
 
-    /// Removes the objects that are no longer in the manifests, as far as `objects` have replaced them.
+    /// Removes the objects that are no longer in the manifests, as far as `objects` have replaced
+    /// them.
     pub(super) async fn prune(
         &mut self,
         objects: &[BuiltObject],
@@ -122,7 +128,8 @@ impl Round<'_> {
         let unstable = self.verified.fallback().map(|_| "the revision is stable");
         let mut due = BTreeSet::new();
         for id in leftovers {
-            // Old pods would serve requests instead of the revision under test. A rollback needs all other objects as they were.
+            // Old pods would serve requests instead of the revision under test. A rollback needs
+            // all other objects as they were.
             let unstable = unstable.filter(|_| !id.group_kind().has_pods());
             match self.why_needed(&id, unready.as_deref().or(unstable)).await {
                 Some(until) => self
@@ -142,7 +149,9 @@ impl Round<'_> {
         }
     }
 
-    /// Deletes the PVCs in `due` that a new set of volumes must not reuse: the primary's stores of PVCs that are gone, and the copies of PVCs that the retention policy of their `StatefulSet` has deleted. Every other copy stays.
+    /// Deletes the PVCs in `due` that a new set of volumes must not reuse: the primary's stores of
+    /// PVCs that are gone, and the copies of PVCs that the retention policy of their `StatefulSet`
+    /// has deleted. Every other copy stays.
     async fn prune_scaled_away(&mut self, due: &mut BTreeSet<ObjectId>) {
         let (spec, key, objects) = (
             self.verified.spec(),
@@ -238,7 +247,8 @@ impl Round<'_> {
         }
     }
 
-    /// Removes the objects from the workload's former namespace, after a change of this host's terms gave the workload another namespace. Returns whether no object is left there.
+    /// Removes the objects from the workload's former namespace, after a change of this host's
+    /// terms gave the workload another namespace. Returns whether no object is left there.
     pub(super) async fn leave_namespaces(&mut self) -> bool {
         let here = &self.verified.consent().namespace;
         let is_elsewhere = |id: &ObjectId| !id.namespace.is_empty() && id.namespace != *here;

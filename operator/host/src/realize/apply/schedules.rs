@@ -1,6 +1,7 @@
 //! Recreates a `CronJob` when this member takes it over.
 //!
-//! Kubernetes catches up on the last run that a suspended `CronJob` missed, but the former host has already done that run. A new `CronJob` has missed no run.
+//! Kubernetes catches up on the last run that a suspended `CronJob` missed, but the former host has
+//! already done that run. A new `CronJob` has missed no run.
 
 use hanse_operator_member::cluster::CallError;
 
@@ -23,7 +24,8 @@ impl Round<'_> {
         }
     }
 
-    /// Deletes a recorded `CronJob` that is to run here now. Returns whether it still exists, and so must not be applied yet.
+    /// Deletes a recorded `CronJob` that is to run here now. Returns whether it still exists, and
+    /// so must not be applied yet.
     pub(super) async fn clear_schedule(&mut self, built: &BuiltObject) -> Result<bool, CallError> {
         let BuiltObject { id, version, .. } = built;
         if self.verified.placement().prepared || !has_stale_schedule(&self.inventory, id) {
@@ -34,7 +36,8 @@ impl Round<'_> {
             self.recreate(id, version).await?;
             return Ok(true);
         }
-        // The inventory forgets the CronJob before it is created again. Otherwise a later process would delete the new object with its Jobs.
+        // The inventory forgets the CronJob before it is created again. Otherwise a later process
+        // would delete the new object with its Jobs.
         self.inventory.elsewhere.remove(id);
         if let Err((_, error)) = self.write_inventory().await {
             self.inventory.elsewhere.insert(id.clone());

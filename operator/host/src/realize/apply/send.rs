@@ -1,6 +1,9 @@
 //! Sends a manifest to the API server with the RBAC permissions of its workload.
 //!
-//! The applier's `RoleBinding` is created only after RBAC has refused a request. So a bound namespace costs no extra call, and a new namespace, a recreated namespace and a deleted `RoleBinding` are the same case. Scaling, stopping and deleting use the operator's own rights and need no binding.
+//! The applier's `RoleBinding` is created only after RBAC has refused a request. So a bound
+//! namespace costs no extra call, and a new namespace, a recreated namespace and a deleted
+//! `RoleBinding` are the same case. Scaling, stopping and deleting use the operator's own rights
+//! and need no binding.
 
 use std::time::Duration;
 
@@ -74,16 +77,19 @@ impl Round<'_> {
         }
     }
 
-    /// The `ClusterRole` that limits the writes of an object; `None` if only the operator's own permissions limit them.
+    /// The `ClusterRole` that limits the writes of an object; `None` if only the operator's own
+    /// permissions limit them.
     async fn role_for(&self, id: &ObjectId) -> Result<Option<&str>, CallError> {
         let role = self.stores.cluster.isolation.workload_role.as_deref();
-        // The Roles in the chart of an operator need `escalate`. A namespace that may have ClusterRoles gains nothing from this exemption.
+        // The Roles in the chart of an operator need `escalate`. A namespace that may have
+        // ClusterRoles gains nothing from this exemption.
         let is_exempt = id.namespace.is_empty()
             || (id.group == RBAC_GROUP && self.allows_cluster_scoped().await?);
         Ok(role.filter(|_| !is_exempt))
     }
 
-    /// Rewords the refusals by RBAC that neither the binding nor a permission for the object's kind would fix.
+    /// Rewords the refusals by RBAC that neither the binding nor a permission for the object's kind
+    /// would fix.
     fn with_remedy(&self, error: CallError) -> CallError {
         let CallError::Refused { code: 403, message } = &error else {
             return error;
@@ -110,7 +116,8 @@ impl Round<'_> {
     }
 }
 
-/// Strips the details from a decoding error or an admission denial. The details may quote a secret value, and reports pass through the leader.
+/// Strips the details from a decoding error or an admission denial. The details may quote a secret
+/// value, and reports pass through the leader.
 fn without_values(mut error: CallError) -> CallError {
     let (message, is_undecodable) = match &mut error {
         CallError::Refused { code, message } => (message, *code == 400),

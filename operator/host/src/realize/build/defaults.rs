@@ -1,14 +1,17 @@
-//! Defaults that a host adds: the requests and limits of a guest's containers, without which a `ResourceQuota` refuses a container, and the shutdown of a finished `RayJob`'s cluster.
+//! Defaults that a host adds: the requests and limits of a guest's containers, without which a
+//! `ResourceQuota` refuses a container, and the shutdown of a finished `RayJob`'s cluster.
 
 use std::collections::BTreeMap;
 
 use hanse_core::{capacity::thousandths, grant::GuestLimits, workload::pod_pointers};
 use serde_json::{Map, Value, json};
 
-/// The resources for which a quota refuses containers that name no amount, each with its default request and its default limit.
+/// The resources for which a quota refuses containers that name no amount, each with its default
+/// request and its default limit.
 const DEFAULTS: [(&str, &str, &str); 2] = [("cpu", "100m", "250m"), ("memory", "200Mi", "256Mi")];
 
-/// Returns the `spec` of a `LimitRange` with defaults for containers without requests or limits; `None` if the quota needs no defaults.
+/// Returns the `spec` of a `LimitRange` with defaults for containers without requests or limits;
+/// `None` if the quota needs no defaults.
 pub(crate) fn container_defaults(quota: &BTreeMap<String, String>) -> Option<Value> {
     let mut defaults = json!({"type": "Container"});
     for (resource, request, limit) in DEFAULTS {
@@ -26,7 +29,8 @@ pub(crate) fn container_defaults(quota: &BTreeMap<String, String>) -> Option<Val
         .then(|| json!({"limits": [defaults]}))
 }
 
-/// Under a quota on limits, sets the missing limit of a container to its request, if the request exceeds the default limit. The container would be invalid otherwise.
+/// Under a quota on limits, sets the missing limit of a container to its request, if the request
+/// exceeds the default limit. The container would be invalid otherwise.
 pub(super) fn add_limits(object: &mut Value, GuestLimits { quota, .. }: &GuestLimits) {
     if quota.is_empty() {
         return;
@@ -60,7 +64,8 @@ fn add_limits_to_pod(pod: &mut Map<String, Value>, quota: &BTreeMap<String, Stri
     }
 }
 
-/// Makes a `RayJob` shut down its cluster when it finishes. By default `KubeRay` keeps the pods, although the planner gives their capacity to other jobs.
+/// Makes a `RayJob` shut down its cluster when it finishes. By default `KubeRay` keeps the pods,
+/// although the planner gives their capacity to other jobs.
 pub(super) fn end_ray_cluster(job: &mut Value) {
     const FIELD: &str = "shutdownAfterJobFinishes";
     let choices = [

@@ -1,4 +1,5 @@
-//! Verifies whether this host may run a placement. Pure: the inputs are the ledger's rows of other members and this cluster's own terms.
+//! Verifies whether this host may run a placement. Pure: the inputs are the ledger's rows of other
+//! members and this cluster's own terms.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -27,13 +28,16 @@ pub(crate) struct Dereferenced<'a> {
     pub(crate) slice: &'a Slice,
     pub(crate) key: &'a WorkloadKey,
     pub(crate) placement: &'a AssignedPlacement,
-    /// Whether this is a dry run for the leader. The proof must then be a [`Command::Try`], which proves no placement.
+    /// Whether this is a dry run for the leader. The proof must then be a [`Command::Try`], which
+    /// proves no placement.
     pub(crate) is_trial: bool,
     /// Whether this host has verified by itself that the author may sign for the owner.
     pub(crate) knows_author: bool,
-    /// The decrypted Secret values; `None` if the workload has no ciphertext, or its author is not known.
+    /// The decrypted Secret values; `None` if the workload has no ciphertext, or its author is not
+    /// known.
     pub(crate) values: Option<Result<Values, SealError>>,
-    /// The password of the workload's followers; empty without `spec.data`, or without the key that the members of the workload's circle share.
+    /// The password of the workload's followers; empty without `spec.data`, or without the key that
+    /// the members of the workload's circle share.
     pub(crate) data_password: String,
     /// The public key with which fence sidecars verify this member's answers.
     pub(crate) fence_key: PublicKey,
@@ -96,7 +100,8 @@ impl<'a> Verified<'a> {
         self.placement
     }
 
-    /// The replicas that are to run here: no more than the author asked for, whatever a leader says.
+    /// The replicas that are to run here: no more than the author asked for, whatever a leader
+    /// says.
     pub(crate) fn share(&self) -> &Share {
         &self.share
     }
@@ -111,7 +116,8 @@ impl<'a> Verified<'a> {
         &self.written
     }
 
-    /// Each manifest with this member's overrides, paired with the manifest as written, which identifies it in all members.
+    /// Each manifest with this member's overrides, paired with the manifest as written, which
+    /// identifies it in all members.
     pub(crate) fn manifests(&self) -> impl Iterator<Item = (&Manifest, &Manifest)> {
         self.spec().manifests.iter().zip(&self.written.manifests)
     }
@@ -147,14 +153,16 @@ impl<'a> Verified<'a> {
         self.image_without_user.is_some()
     }
 
-    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission assigns their user.
+    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission
+    /// assigns their user.
     pub(crate) fn leave_users(&self, object: &mut serde_json::Value) {
         if let Some(image) = self.image_without_user {
             leave_users_to_cluster(object, image);
         }
     }
 
-    /// Returns the data driver's view of the workload in this member, without the password of its followers. `None` without a role or without fences.
+    /// Returns the data driver's view of the workload in this member, without the password of its
+    /// followers. `None` without a role or without fences.
     pub(crate) fn site(&self) -> Option<Site<'_>> {
         let fence = self.fence.as_ref()?;
         Some(Site {
@@ -167,7 +175,8 @@ impl<'a> Verified<'a> {
         })
     }
 
-    /// Whether the workload's objects must exist here without pods: the workload is suspended, or this member is a standby.
+    /// Whether the workload's objects must exist here without pods: the workload is suspended, or
+    /// this member is a standby.
     pub(crate) fn is_idle(&self) -> bool {
         self.written.suspend || self.placement.prepared
     }
@@ -182,8 +191,9 @@ impl<'a> Verified<'a> {
         self.written.stops_with_lease()
     }
 
-    /// Whether most voters must certify this version before it is applied. An older version could delete the objects of the applied
-    /// version, or run on newer data. A stateless workload that is new here needs no certificate, so that its failover does not wait.
+    /// Whether most voters must certify this version before it is applied. An older version could
+    /// delete the objects of the applied version, or run on newer data. A stateless workload that
+    /// is new here needs no certificate, so that its failover does not wait.
     pub(crate) fn needs_current_version(&self) -> bool {
         let proof = &self.placement.proof;
         let needs = match &self.inventory {
@@ -205,13 +215,15 @@ impl<'a> Verified<'a> {
             .filter(|_| !is_on(Mutation::CheckRevision))
     }
 
-    /// Whether this revision may still be rolled back, or is the result of a rollback. Nobody has then asked to delete a PVC.
+    /// Whether this revision may still be rolled back, or is the result of a rollback. Nobody has
+    /// then asked to delete a PVC.
     pub(crate) fn is_unsettled(&self) -> bool {
         self.assignment
             .is_some_and(|given| given.stable != self.newest)
     }
 
-    /// Whether the author's newest revision has this external resource. A rollback must not delete a bucket or a database.
+    /// Whether the author's newest revision has this external resource. A rollback must not delete
+    /// a bucket or a database.
     pub(crate) fn keeps_external(&self, id: &ManifestId) -> bool {
         self.externals.contains(id)
     }
@@ -240,7 +252,8 @@ impl<'a> Verified<'a> {
             .extend(entries);
     }
 
-    /// The target of each route without `acmeChallenge`, by the route's name without a wildcard label.
+    /// The target of each route without `acmeChallenge`, by the route's name without a wildcard
+    /// label.
     pub(crate) fn challenge_stores(&self) -> BTreeMap<String, ObjectId> {
         let routes = self.spec().traffic.iter();
         let routes = routes.filter(|route| route.acme_challenge.is_none());
@@ -251,7 +264,8 @@ impl<'a> Verified<'a> {
         stores.collect()
     }
 
-    /// The workload's inventory from earlier rounds, with the epoch and the command of this placement.
+    /// The workload's inventory from earlier rounds, with the epoch and the command of this
+    /// placement.
     pub(crate) fn take_inventory(&mut self) -> Inventory {
         let mut inventory = self.inventory.take().unwrap_or_default();
         if inventory.rollout != self.assignment {
@@ -268,7 +282,8 @@ impl<'a> Verified<'a> {
         inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
         inventory.has_assigned_users = self.has_assigned_users();
-        // From `Level::TRUST` on, a command signed with another key is accepted only as the current version.
+        // From `Level::TRUST` on, a command signed with another key is accepted only as the current
+        // version.
         if self.is_strict {
             inventory.signed.clear();
         }
@@ -439,7 +454,8 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     })
 }
 
-/// Returns the operator's image if Hanse's containers leave their user to the cluster's admission. A workload that was already applied, also by an earlier release, keeps its users.
+/// Returns the operator's image if Hanse's containers leave their user to the cluster's admission.
+/// A workload that was already applied, also by an earlier release, keeps its users.
 fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
     let applied = asked
         .inventory
@@ -452,7 +468,8 @@ fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
         .map(|fence| fence.image.as_str())
 }
 
-/// Returns this host's terms, if the host's grants allow the workload and its spec allows this host.
+/// Returns this host's terms, if the host's grants allow the workload and its spec allows this
+/// host.
 fn consent_of_host(asked: &Dereferenced<'_>, spec: &WorkloadSpec) -> Result<Consent, Refusal> {
     let (key, owner, jurisdiction) = (asked.key, asked.owner, &asked.attributes.jurisdiction);
     spec.check_as_host(&key.namespace)?;
@@ -466,7 +483,8 @@ fn consent_of_host(asked: &Dereferenced<'_>, spec: &WorkloadSpec) -> Result<Cons
     Ok(consent)
 }
 
-/// The specification at the assigned revision, or at the stable revision after a gate has failed here.
+/// The specification at the assigned revision, or at the stable revision after a gate has failed
+/// here.
 fn at_due_revision(
     signed: WorkloadSpec,
     assignment: Option<Assignment>,

@@ -8,7 +8,8 @@ use crate::realize::{
 };
 
 impl Copies<'_> {
-    /// Keeps the barrier of the former role in `built`, or makes the round remove it. `target.has_barrier` records whether the barrier was kept.
+    /// Keeps the barrier of the former role in `built`, or makes the round remove it.
+    /// `target.has_barrier` records whether the barrier was kept.
     pub(crate) fn keep_barrier(&self, built: &mut Built<'_>, live: &Live, target: &mut Target) {
         let workloads = self.stores.workloads;
         if target.probe.writable.is_none() {
@@ -30,7 +31,8 @@ impl Copies<'_> {
                 (wanted.object, target.has_barrier) = (kept, true);
             }
         }
-        // The pods of a release stop with their database, so the database has no clients to wait for.
+        // The pods of a release stop with their database, so the database has no clients to wait
+        // for.
         let is_due = workloads.with_copy(key, target.epoch, |watched| {
             Some(watched.is_edit_due(target.role))
         });
@@ -44,7 +46,8 @@ impl Copies<'_> {
             built.done.extend(databases.map(|object| object.id));
             target.delays_edit = true;
         }
-        // The pods of a release call `NAME-rw`, which has no barrier. A pod that fails at its start would wait for the kubelet's backoff.
+        // The pods of a release call `NAME-rw`, which has no barrier. A pod that fails at its start
+        // would wait for the kubelet's backoff.
         if target.awaits_promotion() && built.verified.spec().is_whole() {
             let clients = built.objects.extract_if(.., |object| object.stop.is_some());
             built.done.extend(clients.map(|object| object.id));

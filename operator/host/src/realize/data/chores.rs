@@ -16,10 +16,12 @@ use crate::realize::{
 
 const CHORES_AT_ONCE: usize = 16;
 
-/// The delay before a new follower pulls images. A member often becomes a follower in a move, and the pods of that move come first.
+/// The delay before a new follower pulls images. A member often becomes a follower in a move, and
+/// the pods of that move come first.
 const PULL_AFTER: Duration = Duration::from_mins(1);
 
-/// How often a follower pulls the images again. A node may be replaced, or may delete an unused image.
+/// How often a follower pulls the images again. A node may be replaced, or may delete an unused
+/// image.
 const PULL_EVERY: Duration = Duration::from_hours(6);
 
 impl Copies<'_> {
@@ -59,7 +61,8 @@ impl Copies<'_> {
         Next::After(PULL_EVERY)
     }
 
-    /// Applies an `object` of Hanse's own with the rights of the workload's manifests, and returns it as the API server has it.
+    /// Applies an `object` of Hanse's own with the rights of the workload's manifests, and returns
+    /// it as the API server has it.
     pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
         let actor = Actor::of(self.stores.cluster);
         let (id, how) = (ObjectId::of_object(namespace, object), applying());

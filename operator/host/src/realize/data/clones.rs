@@ -1,4 +1,5 @@
-//! Triggers a new clone of a follower's database, without deleting its `Cluster`. In a source, the `Cluster` belongs to another tool, and backups and generated Secrets belong to the `Cluster`.
+//! Triggers a new clone of a follower's database, without deleting its `Cluster`. In a source, the
+//! `Cluster` belongs to another tool, and backups and generated Secrets belong to the `Cluster`.
 
 use hanse_core::data::{CLONED_ANNOTATION, DATABASE_LABEL, Role};
 use hanse_crds::names::WORKLOAD_LABEL;
@@ -19,7 +20,8 @@ use crate::realize::{
 const CLAIMS: (&str, &str) = ("", "PersistentVolumeClaim");
 
 impl Copies<'_> {
-    /// Carries out the ledger's order to replace the database. Returns whether the former data is still being deleted.
+    /// Carries out the ledger's order to replace the database. Returns whether the former data is
+    /// still being deleted.
     pub(crate) async fn clone_anew(&self, verified: &Verified<'_>) -> Result<bool, CallError> {
         let placement = verified.placement();
         let follows = matches!(placement.role, Some(Role::Follower { .. }));
@@ -47,10 +49,12 @@ impl Copies<'_> {
         Ok(false)
     }
 
-    /// Deletes the Jobs, PVCs and pods of the instances of `cluster`. Returns whether any of them still existed.
+    /// Deletes the Jobs, PVCs and pods of the instances of `cluster`. Returns whether any of them
+    /// still existed.
     async fn delete_instances(&self, cluster: &ObjectId) -> Result<bool, CallError> {
         let mut is_left = false;
-        // The Job that has saved the database belongs to the `Cluster` too. Its ended pod would keep a PVC from being deleted.
+        // The Job that has saved the database belongs to the `Cluster` too. Its ended pod would
+        // keep a PVC from being deleted.
         for kind in [("batch", "Job"), CLAIMS] {
             let (api, parts) = self.parts(cluster, kind).await?;
             is_left |= !parts.is_empty();
@@ -98,7 +102,8 @@ impl Copies<'_> {
         Ok((api, parts))
     }
 
-    /// Clears the status of `cluster`, because `CloudNativePG` bootstraps only a `Cluster` whose status lists no instance.
+    /// Clears the status of `cluster`, because `CloudNativePG` bootstraps only a `Cluster` whose
+    /// status lists no instance.
     async fn forget_instances(&self, cluster: &ObjectId) -> Result<(), CallError> {
         let api = self.stores.objects.api(cluster, "v1").await?;
         let empty = Patch::Merge(json!({"status": null}));
@@ -108,7 +113,8 @@ impl Copies<'_> {
     }
 }
 
-/// Whether `cluster` was bootstrapped. Before `CloudNativePG` 1.30, only the number of the last instance shows that.
+/// Whether `cluster` was bootstrapped. Before `CloudNativePG` 1.30, only the number of the last
+/// instance shows that.
 fn is_initialized(cluster: &Value) -> bool {
     let status = &cluster["status"];
     let mut conditions = status["conditions"].as_array().into_iter().flatten();

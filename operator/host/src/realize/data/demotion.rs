@@ -1,4 +1,5 @@
-//! A former primary of `spec.data` keeps its objects. It confirms the removal of its placement once it takes no more writes.
+//! A former primary of `spec.data` keeps its objects. It confirms the removal of its placement once
+//! it takes no more writes.
 
 use hanse_core::{id::WorkloadKey, state::Removal};
 use hanse_operator_member::cluster::{CallError, agenda::Next};
@@ -7,7 +8,8 @@ use super::Copies;
 use crate::realize::{ledger::LOOK_AGAIN, remove::waves::ends};
 
 impl Copies<'_> {
-    /// Confirms the removal once the former primary takes no more writes. Call this after the objects were applied for the new role.
+    /// Confirms the removal once the former primary takes no more writes. Call this after the
+    /// objects were applied for the new role.
     pub(crate) async fn confirm_demotion(&self, key: &WorkloadKey, removal: Removal) -> Next {
         // The pod of a database stays, and its fence must not keep the extended pass of a primary.
         match tokio::try_join!(biased; self.takes_writes(key), self.tenures.call_roll(key, removal.epoch))

@@ -1,6 +1,8 @@
 //! Keeps the movers on the nodes of the application's pods, and sends them their orders.
 //!
-//! A pod chooses its node, and its mover follows. Only the pods of an earlier edition require their mover's node. If they do not fit there, the mover is scaled to zero for a moment: the application then takes any node, and the mover returns on that node.
+//! A pod chooses its node, and its mover follows. Only the pods of an earlier edition require their
+//! mover's node. If they do not fit there, the mover is scaled to zero for a moment: the
+//! application then takes any node, and the mover returns on that node.
 
 use std::time::Duration;
 
@@ -26,23 +28,28 @@ use crate::realize::{
     state::{Told, Unschedulable},
 };
 
-/// The mover is scaled to zero for this long in each period. Its pod ends within 2 s, and the scheduler's backoff is at most 10 s.
+/// The mover is scaled to zero for this long in each period. Its pod ends within 2 s, and the
+/// scheduler's backoff is at most 10 s.
 const AWAY: Duration = Duration::from_secs(20);
 
-/// The period in which the mover leaves once. In the rest of the period the mover serves its followers, so that a workload that fits on no node can still be drained.
+/// The period in which the mover leaves once. In the rest of the period the mover serves its
+/// followers, so that a workload that fits on no node can still be drained.
 const PERIOD: Duration = Duration::from_mins(1);
 
-/// A change of this label makes the scheduler retry a pod. When the pod that its affinity requires ends, the scheduler does not retry for five minutes.
+/// A change of this label makes the scheduler retry a pod. When the pod that its affinity requires
+/// ends, the scheduler does not retry for five minutes.
 const RETRY_LABEL: &str = "hanse.dev/schedule-again";
 const RETRY_EVERY_SECONDS: i64 = 5;
 
 /// A kubelet that works has removed a pod this long after the end of the pod's grace period.
 const REMOVED_WITHIN: SignedDuration = SignedDuration::from_secs(15);
 
-/// A change of this annotation makes the kubelet refresh a pod's Secrets at once, instead of within a minute.
+/// A change of this annotation makes the kubelet refresh a pod's Secrets at once, instead of within
+/// a minute.
 const ORDERS_ANNOTATION: &str = "hanse.dev/orders";
 
-/// The kubelet may see the pod's change before the Secret's, so the annotation changes once more after this time.
+/// The kubelet may see the pod's change before the Secret's, so the annotation changes once more
+/// after this time.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
 
 /// The Secret from which the movers read their role, and the hash of its orders.
@@ -150,7 +157,10 @@ impl Copies<'_> {
         }
     }
 
-    /// Releases the workload from pods on a dead node, which stay terminating. A mover's Deployment would wait for such a pod, and the scheduler would keep the application on its node. A mover's pod is force-deleted. The application's own pod only loses its label: deleting it is as safe as without Hanse, and is the cluster's decision.
+    /// Releases the workload from pods on a dead node, which stay terminating. A mover's Deployment
+    /// would wait for such a pod, and the scheduler would keep the application on its node. A
+    /// mover's pod is force-deleted. The application's own pod only loses its label: deleting it is
+    /// as safe as without Hanse, and is the cluster's decision.
     async fn free_from_dead_nodes(&self, key: &WorkloadKey, pods: &[Value]) {
         let overdue = self.stores.cluster.clock.now().0 - REMOVED_WITHIN;
         for pod in pods {
@@ -180,7 +190,8 @@ impl Copies<'_> {
         }
     }
 
-    /// Records whether the application waits for a node, and returns whether its mover is to be away now.
+    /// Records whether the application waits for a node, and returns whether its mover is to be
+    /// away now.
     fn note_wait(&self, key: &WorkloadKey, waits: bool) -> bool {
         self.stores.workloads.update(key, |state| {
             let before = state.unschedulable;

@@ -23,7 +23,8 @@ use crate::realize::{
     state::copy::{POLL_IN_HANDOVER, Polled, Target},
 };
 
-/// The timeout of a poll. A database keeps working on an abandoned request, so a short timeout would pile up requests in a pod that lacks CPU.
+/// The timeout of a poll. A database keeps working on an abandoned request, so a short timeout
+/// would pile up requests in a pod that lacks CPU.
 const ANSWER_WITHIN: Duration = Duration::from_mins(1);
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 const MAX_METRICS_BYTES: usize = 4 << 20;
@@ -196,7 +197,8 @@ impl Copies<'_> {
             )
         })?;
         let mut sample = probe.read(&metrics);
-        // A mover knows neither the workload's name nor the member's, so its message has placeholders.
+        // A mover knows neither the workload's name nor the member's, so its message has
+        // placeholders.
         let names = format!("{} {}", poll.key.argument(), self.stores.cluster.member);
         sample.problem = sample
             .problem

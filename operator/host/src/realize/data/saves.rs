@@ -1,4 +1,5 @@
-//! Saves the files of a diverged database. Once the saved copy is reported, the owner can have the database cloned again.
+//! Saves the files of a diverged database. Once the saved copy is reported, the owner can have the
+//! database cloned again.
 
 use std::time::Duration;
 
@@ -64,7 +65,8 @@ impl Copies<'_> {
             );
             return Ok(Some(format!("its primary instance has no claim; {remedy}")));
         };
-        // Existing objects are not applied again: the PVC of an earlier save may have been enlarged, and the pods of a Job cannot change.
+        // Existing objects are not applied again: the PVC of an earlier save may have been
+        // enlarged, and the pods of a Job cannot change.
         let (store, mut job) = (database.store(), database.job(save.epoch, &save.image));
         self.stores.leave_users(key, &mut job);
         self.stores

@@ -1,4 +1,5 @@
-//! Takes the snapshots that a primary's mover orders, and deletes their objects once the mover has dropped the order.
+//! Takes the snapshots that a primary's mover orders, and deletes their objects once the mover has
+//! dropped the order.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,10 +34,12 @@ use crate::realize::{
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The poll interval if the application is paused for snapshots. The pause lasts from a mover's order until this host has seen that the snapshots are cut.
+/// The poll interval if the application is paused for snapshots. The pause lasts from a mover's
+/// order until this host has seen that the snapshots are cut.
 const LOOK_IN_PAUSES: Duration = Duration::from_millis(200);
 
-/// How old an order must be before an error fails it. The snapshot controller also reports a conflict between its own writes as an error, until its next attempt.
+/// How old an order must be before an error fails it. The snapshot controller also reports a
+/// conflict between its own writes as an error, until its next attempt.
 const ERROR_LASTS: Duration = Duration::from_secs(10);
 
 /// The most characters of a cause that the mover passes on.
@@ -51,7 +54,8 @@ enum Step {
         is_cut: bool,
         cause: &'static str,
     },
-    /// The storage has cut the snapshots, and is still uploading them. That may take hours, and a new snapshot would take as long.
+    /// The storage has cut the snapshots, and is still uploading them. That may take hours, and a
+    /// new snapshot would take as long.
     Uploads,
 }
 
@@ -107,7 +111,8 @@ impl Copies<'_> {
         })
     }
 
-    /// Answers a mover's open orders, and deletes the objects of its dropped orders. Returns `None` if the mover does not answer.
+    /// Answers a mover's open orders, and deletes the objects of its dropped orders. Returns `None`
+    /// if the mover does not answer.
     async fn serve_mover(
         &self,
         http: &reqwest::Client,
@@ -273,7 +278,8 @@ impl Copies<'_> {
     }
 }
 
-/// The order that an object was made for, if `pod` owns that object and the object is not being deleted.
+/// The order that an object was made for, if `pod` owns that object and the object is not being
+/// deleted.
 fn order_of(metadata: &ObjectMeta, pod: &Value) -> Option<u32> {
     let mut owners = metadata.owner_references.iter().flatten();
     let is_owned = owners.any(|owner| pod["metadata"]["uid"] == owner.uid);

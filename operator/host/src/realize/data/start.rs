@@ -1,4 +1,5 @@
-//! Stores that a primary has worked. The next operator would otherwise mistake a later crash for a bad copy, and recommend older data.
+//! Stores that a primary has worked. The next operator would otherwise mistake a later crash for a
+//! bad copy, and recommend older data.
 
 use hanse_core::id::{Epoch, WorkloadKey};
 use hanse_operator_member::cluster::CallError;

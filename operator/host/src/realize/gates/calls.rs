@@ -1,4 +1,5 @@
-//! The requests of the HTTP and Prometheus gates. A workload names no address: requests go to its own pods and to this host's Prometheus.
+//! The requests of the HTTP and Prometheus gates. A workload names no address: requests go to its
+//! own pods and to this host's Prometheus.
 
 use std::time::Duration;
 
@@ -17,10 +18,12 @@ use serde_json::Value;
 
 use super::Gates;
 
-/// The timeout of a request. All requests of one kind of gate run concurrently, and end before the next check.
+/// The timeout of a request. All requests of one kind of gate run concurrently, and end before the
+/// next check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// The label by which an administrator lets the owner's workloads of a namespace query Prometheus, with the value `allowed`.
+/// The label by which an administrator lets the owner's workloads of a namespace query Prometheus,
+/// with the value `allowed`.
 const METRICS_LABEL: &str = "hanse.dev/metrics";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -52,7 +55,8 @@ impl Gates<'_> {
         client.as_ref().ok_or_else(|| "no HTTP client".to_owned())
     }
 
-    /// The first failure of an HTTP gate. `objects` are the workload's live objects, and `is_ready` says whether all are ready.
+    /// The first failure of an HTTP gate. `objects` are the workload's live objects, and `is_ready`
+    /// says whether all are ready.
     pub(super) async fn call_pods(
         &self,
         gates: &[HttpGate],

@@ -29,7 +29,8 @@ fn new_tasks(verified: &Verified<'_>) -> Vec<ObjectId> {
 }
 
 impl Gates<'_> {
-    /// Before a round: puts a failure of the test into the inventory, from which the round takes its revision.
+    /// Before a round: puts a failure of the test into the inventory, from which the round takes
+    /// its revision.
     pub(crate) fn note_failure(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
         let Some(assignment) = placement.rollout.as_deref() else {
             return;
@@ -82,7 +83,8 @@ impl Gates<'_> {
         }
     }
 
-    /// Begins or ends the test of a placement that this host refuses, so that the refusal fails the revision at the deadline.
+    /// Begins or ends the test of a placement that this host refuses, so that the refusal fails the
+    /// revision at the deadline.
     pub(crate) fn learn_refused(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
         let workloads = self.stores.workloads;
         if placement.rollout.is_some()
@@ -125,7 +127,8 @@ impl Gates<'_> {
         });
     }
 
-    /// Returns the initial soak of a test. A soak begins again after a restart of the operator, and a failure stays.
+    /// Returns the initial soak of a test. A soak begins again after a restart of the operator, and
+    /// a failure stays.
     fn stored_soak(&self, key: &WorkloadKey, assignment: &Assignment) -> Soak {
         let inventories = self.stores.inventories.lock();
         let failure = inventories

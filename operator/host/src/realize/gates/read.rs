@@ -60,7 +60,8 @@ impl Gates<'_> {
             return Some(broken);
         }
         let unready = self.readiness(key, check.revision);
-        // Until the objects are ready, an old pod may still have the fault that this revision fixes.
+        // Until the objects are ready, an old pod may still have the fault that this revision
+        // fixes.
         let pods = scope.pods.iter();
         let pods: Vec<_> = pods
             .filter(|pod| unready.is_none() || old_pods.is_new(pod))
@@ -76,7 +77,8 @@ impl Gates<'_> {
         Some(reading.unwrap_or(Reading::Healthy))
     }
 
-    /// Returns an inconclusive reading while a new task runs. A task is ready once it has started, and may fail later. A slow task pauses the rollout, because a rollback would kill it.
+    /// Returns an inconclusive reading while a new task runs. A task is ready once it has started,
+    /// and may fail later. A slow task pauses the rollout, because a rollback would kill it.
     fn running_task(&self, key: &WorkloadKey, tasks: &[ObjectId]) -> Option<Reading> {
         let is_running =
             |id: &&ObjectId| self.stores.live.is_of(id, key) && self.stores.live.end(id).is_none();

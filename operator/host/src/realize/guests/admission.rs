@@ -23,7 +23,8 @@ pub(crate) enum Unadmitted {
 }
 
 impl Guests<'_> {
-    /// Checks the limits and records the usage under a single lock, so that two rounds cannot both take the last namespace.
+    /// Checks the limits and records the usage under a single lock, so that two rounds cannot both
+    /// take the last namespace.
     pub(crate) fn admit(&self, verified: &mut Verified<'_>) -> Result<(), Unadmitted> {
         let (terms, workloads) = (self.stores.terms, self.stores.workloads);
         if !verified.is_guest() {

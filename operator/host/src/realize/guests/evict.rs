@@ -1,6 +1,8 @@
 //! Deletes the objects of a guest under notice.
 //!
-//! Unlike a removal, an eviction is outside the guest's control: all waves are deleted at once, so that a finalizer blocks no other object, and no annotation keeps an object that runs pods or takes traffic. Volumes stay, and so do other objects that a move would retain.
+//! Unlike a removal, an eviction is outside the guest's control: all waves are deleted at once, so
+//! that a finalizer blocks no other object, and no annotation keeps an object that runs pods or
+//! takes traffic. Volumes stay, and so do other objects that a move would retain.
 
 use hanse_core::{
     grant::takes_traffic,
@@ -31,7 +33,8 @@ pub(crate) enum Scope {
 }
 
 impl Guests<'_> {
-    /// Deletes the guest's objects in `scope`. Returns the deletions that are pending or have failed.
+    /// Deletes the guest's objects in `scope`. Returns the deletions that are pending or have
+    /// failed.
     pub(crate) async fn evict(
         &self,
         key: &WorkloadKey,

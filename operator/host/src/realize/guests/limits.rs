@@ -1,4 +1,5 @@
-//! The quota, the `LimitRange` and the network policies that the host's owner sets in each namespace that Hanse makes for a guest.
+//! The quota, the `LimitRange` and the network policies that the host's owner sets in each
+//! namespace that Hanse makes for a guest.
 
 use std::fmt::Debug;
 
@@ -28,8 +29,9 @@ use crate::realize::build::defaults::container_defaults;
 /// The port at which the chart lets operators answer the fences of pods.
 const ADMIN_PORT: u16 = 7444;
 
-/// Addresses that no public network routes: the networks of clusters, and the machines' own services, such as the
-/// credentials that clouds hand out at 169.254.169.254 (RFC 1918, 3927, 6598). Azure's platform service has the public address 168.63.129.16.
+/// Addresses that no public network routes: the networks of clusters, and the machines' own
+/// services, such as the credentials that clouds hand out at 169.254.169.254 (RFC 1918, 3927,
+/// 6598). Azure's platform service has the public address 168.63.129.16.
 const PRIVATE_V4: [&str; 6] = [
     "10.0.0.0/8",
     "100.64.0.0/10",
@@ -48,12 +50,14 @@ pub(super) struct Limits {
     quota: Option<Value>,
     defaults: Option<Value>,
     egress: Option<Value>,
-    /// A separate `NetworkPolicy` for fences, which stays as long as `egress`: fenced pods may outlive their placement, and stop if they get no answer.
+    /// A separate `NetworkPolicy` for fences, which stays as long as `egress`: fenced pods may
+    /// outlive their placement, and stop if they get no answer.
     fences: Option<Value>,
 }
 
 impl Limits {
-    /// Builds the limits of a grant. `operators` is the namespace of this member's operators, if the guest has fence sidecars that ask them.
+    /// Builds the limits of a grant. `operators` is the namespace of this member's operators, if
+    /// the guest has fence sidecars that ask them.
     pub(super) fn of(
         GuestLimits { quota, egress, .. }: &GuestLimits,
         operators: Option<&str>,
@@ -140,7 +144,8 @@ where
 
 /// Returns a `NetworkPolicy` spec that lets pods reach the admin port in the operators' namespace.
 fn to_operators(namespace: &str) -> Value {
-    // Selects by the namespace alone: the labels of the operators' pods depend on the release, and standbys have other labels.
+    // Selects by the namespace alone: the labels of the operators' pods depend on the release, and
+    // standbys have other labels.
     let rule = json!({
         "to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}],
         "ports": [{"protocol": "TCP", "port": ADMIN_PORT}],
@@ -148,7 +153,8 @@ fn to_operators(namespace: &str) -> Value {
     json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [rule]})
 }
 
-/// Returns a `NetworkPolicy` spec that lets pods reach one another, any DNS server, and public addresses outside the cluster.
+/// Returns a `NetworkPolicy` spec that lets pods reach one another, any DNS server, and public
+/// addresses outside the cluster.
 fn public_only(cluster_networks: &[Network]) -> Value {
     let [dns, unprivileged_dns] = hanse_core::isolation::dns_rules();
     let all_but_own = |all: &str, private: &[&str], is_ipv6: bool| {

@@ -1,4 +1,5 @@
-//! The namespace of a workload's objects: made for a guest, and deleted when the last of its workloads is removed.
+//! The namespace of a workload's objects: made for a guest, and deleted when the last of its
+//! workloads is removed.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,13 +24,16 @@ use tracing::info;
 use super::limits::Limits;
 use crate::realize::{build::verify::Verified, objects::inventory};
 
-/// How long a namespace that was just created or read is cached. A change of its labels is reverted with a later placement there. Its deletion is noticed when an object cannot be created in it.
+/// How long a namespace that was just created or read is cached. A change of its labels is reverted
+/// with a later placement there. Its deletion is noticed when an object cannot be created in it.
 const FRESH: Duration = Duration::from_secs(30);
 
-/// A short-lived cache of the namespaces of placements, so that with many placements at once each namespace is read and created only once.
+/// A short-lived cache of the namespaces of placements, so that with many placements at once each
+/// namespace is read and created only once.
 #[derive(Debug, Default)]
 pub(crate) struct Namespaces {
-    /// Read-locked while a placement gets its inventory and its namespace; write-locked while a namespace that is no longer used is removed.
+    /// Read-locked while a placement gets its inventory and its namespace; write-locked while a
+    /// namespace that is no longer used is removed.
     usage: RwLock<()>,
     fresh: Mutex<BTreeMap<String, Fresh>>,
 }
@@ -64,7 +68,8 @@ impl User {
         Ok(guest.map_or(Self::Host, Self::Guest))
     }
 
-    /// Refuses the namespace of another owner's guests. Refuses the host's namespace if Hanse has to enforce a grant in it: the limits of the grant would not apply there.
+    /// Refuses the namespace of another owner's guests. Refuses the host's namespace if Hanse has
+    /// to enforce a grant in it: the limits of the grant would not apply there.
     fn admit(&self, key: &WorkloadKey, consent: &Consent) -> Result<(), CallError> {
         let (label, owner) = (names::GUEST_LABEL, &key.owner);
         let message = match self {
@@ -90,7 +95,8 @@ impl Namespaces {
         self.usage.read().await
     }
 
-    /// Clears the cache, and returns a guard that blocks the creation of namespaces until it is dropped.
+    /// Clears the cache, and returns a guard that blocks the creation of namespaces until it is
+    /// dropped.
     pub(crate) async fn remove(&self) -> RwLockWriteGuard<'_, ()> {
         let guard = self.usage.write().await;
         self.fresh.lock().clear();
@@ -116,7 +122,9 @@ impl Namespaces {
         user.admit(verified.key(), consent)
     }
 
-    /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist. The namespace of a guest is labelled with the pod security level of its grant, and gets the limits of that grant. A namespace that somebody else made keeps its labels.
+    /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist.
+    /// The namespace of a guest is labelled with the pod security level of its grant, and gets the
+    /// limits of that grant. A namespace that somebody else made keeps its labels.
     pub(crate) async fn make(
         &self,
         cluster: &Cluster,
@@ -155,7 +163,8 @@ impl Namespaces {
         if verified.is_guest() && name != verified.key().namespace.as_str() {
             leave_kept_name(client, verified.key()).await?;
         }
-        // Only a guest's namespace is applied. Applying any other namespace would remove the labels that a workload has given it.
+        // Only a guest's namespace is applied. Applying any other namespace would remove the labels
+        // that a workload has given it.
         if let Some(limits) = limits {
             bounded(api(client).patch(name, &applying(), &Patch::Apply(namespace))).await?;
             limits.apply(client, consent).await?;
@@ -185,11 +194,13 @@ impl Namespaces {
     }
 }
 
-/// Creates the namespace if there is none, and returns its user. Of two owners that want a name at once, only one can create it.
+/// Creates the namespace if there is none, and returns its user. Of two owners that want a name at
+/// once, only one can create it.
 async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, CallError> {
     let namespace: Namespace = serde_json::from_value(namespace.clone()).unwrap_or_default();
     let name = namespace.name_any();
-    // An admission policy may deny the create request even for a namespace that exists, so the namespace is read first.
+    // An admission policy may deny the create request even for a namespace that exists, so the
+    // namespace is read first.
     let user = User::of(client, &name).await?;
     if user != User::Nobody {
         return Ok(user);
@@ -200,7 +211,8 @@ async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, Call
     }
 }
 
-/// Records that a guest no longer uses the namespace with its original name, whose PVCs are outdated from now on.
+/// Records that a guest no longer uses the namespace with its original name, whose PVCs are
+/// outdated from now on.
 async fn leave_kept_name(client: &Client, key: &WorkloadKey) -> Result<(), CallError> {
     let (api, name) = (api(client), key.namespace.as_str());
     let is_kept = |found: Namespace| {
@@ -223,7 +235,8 @@ pub(crate) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
     optional(kept).await.map(drop)
 }
 
-/// Whether a namespace has PVCs that no owner will delete. The PVCs of a `StatefulSet` are in no inventory. A namespace whose PVCs the operator may not list counts as having PVCs.
+/// Whether a namespace has PVCs that no owner will delete. The PVCs of a `StatefulSet` are in no
+/// inventory. A namespace whose PVCs the operator may not list counts as having PVCs.
 async fn has_claims(client: &Client, namespace: &str) -> Result<bool, CallError> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let stays = |claim: &PersistentVolumeClaim| {

@@ -1,6 +1,8 @@
-//! Gives a guest notice when its grant is withdrawn or this member is revoked, and evicts the guest when the notice period expires.
+//! Gives a guest notice when its grant is withdrawn or this member is revoked, and evicts the guest
+//! when the notice period expires.
 //!
-//! This needs only the inventory, the policies and this cluster's API server: no slice and no leader.
+//! This needs only the inventory, the policies and this cluster's API server: no slice and no
+//! leader.
 
 use std::time::Duration;
 
@@ -21,7 +23,8 @@ use crate::realize::{
 const AGAIN: Duration = Duration::from_secs(2);
 
 impl Guests<'_> {
-    /// Runs `round`, unless the workload is a guest whose objects are being deleted. Schedules another round for the end of a notice period.
+    /// Runs `round`, unless the workload is a guest whose objects are being deleted. Schedules
+    /// another round for the end of a notice period.
     pub(crate) async fn with_notice(
         &self,
         key: &WorkloadKey,
@@ -108,14 +111,16 @@ impl Guests<'_> {
             .cloned()
     }
 
-    /// Deletes the objects of a guest, and returns the deletions that are pending. The inventory stays, because its epoch keeps older plans from being applied.
+    /// Deletes the objects of a guest, and returns the deletions that are pending. The inventory
+    /// stays, because its epoch keeps older plans from being applied.
     async fn end(&self, key: &WorkloadKey) -> Result<Vec<String>, CallError> {
         let Some(mut inventory) = self.running_guest(key) else {
             return Ok(Vec::new());
         };
         self.stores.workloads.forget(key);
         let pending = self.evict(key, &inventory, Scope::All).await;
-        // The inventory is not trimmed earlier: without the objects of a withdrawn kind, the rest would count as granted.
+        // The inventory is not trimmed earlier: without the objects of a withdrawn kind, the rest
+        // would count as granted.
         if pending.is_empty() {
             inventory.objects.clear();
             inventory.stay.ended = true;

@@ -1,4 +1,5 @@
-//! Reads one page of a workload's logs, as the applier of its namespace if the operator impersonates it.
+//! Reads one page of a workload's logs, as the applier of its namespace if the operator
+//! impersonates it.
 
 use std::time::Duration;
 
@@ -53,7 +54,8 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
         .buffered(CONTAINERS_AT_ONCE);
     let mut bytes = 0;
     while let Some(mut next) = read.next().await {
-        // Each container has at least one line, which may exceed its share. Such lines wait for the next page once the page is twice its size.
+        // Each container has at least one line, which may exceed its share. Such lines wait for the
+        // next page once the page is twice its size.
         bytes += next.bytes;
         if bytes > 2 * PAGE_BYTES {
             next.stream.lines.clear();
@@ -166,7 +168,8 @@ impl Logs<'_> {
                     other => other.to_string(),
                 })?;
         let mut body = Box::pin(body.take(MAX_READ_BYTES));
-        // The last line of a running container may be unfinished. A message of the kubelet has no line break either.
+        // The last line of a running container may be unfinished. A message of the kubelet has no
+        // line break either.
         let waits_for_end = self.query.follow && !params.previous;
         while !reader.is_full
             && let Some((line, is_whole)) = next_line(&mut body)

@@ -1,4 +1,5 @@
-//! Serves one shell or tunnel: it answers the user's `kubectl` as an API server with one pod, and proxies that pod's stream.
+//! Serves one shell or tunnel: it answers the user's `kubectl` as an API server with one pod, and
+//! proxies that pod's stream.
 
 use std::{
     convert::Infallible,
@@ -41,22 +42,27 @@ use tokio_util::{io::InspectReader, task::AbortOnDropHandle};
 
 use crate::realize::{objects::id::ObjectId, stores::Stores};
 
-/// `kubectl` uses one connection for its API requests and one for the stream, and tries a second protocol after a refusal.
+/// `kubectl` uses one connection for its API requests and one for the stream, and tries a second
+/// protocol after a refusal.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The time for the handshake and the requests of one connection, before its stream begins.
 const STREAM_WITHIN: Duration = Duration::from_secs(30);
 
-/// After the end of the pod's output, `kubectl` has this long to read the rest. A close would discard the data that is still buffered.
+/// After the end of the pod's output, `kubectl` has this long to read the rest. A close would
+/// discard the data that is still buffered.
 const READ_WITHIN: Duration = Duration::from_mins(2);
 
-/// A stream without traffic ends after this time, which is the kubelet's default for its own streams.
+/// A stream without traffic ends after this time, which is the kubelet's default for its own
+/// streams.
 const IDLE_FOR: Duration = Duration::from_hours(4);
 
 /// `kubectl` pings this often, so no stream is ever silent.
 const PING_EVERY: Duration = Duration::from_secs(5);
 
-/// The bytes per ping interval up to which a stream counts as idle. The pings of both sides and their answers stay below this, even as frames of SPDY inside a `WebSocket`. One typed command exceeds it.
+/// The bytes per ping interval up to which a stream counts as idle. The pings of both sides and
+/// their answers stay below this, even as frames of SPDY inside a `WebSocket`. One typed command
+/// exceeds it.
 const PING_BYTES: usize = 256;
 
 const BUFFER_BYTES: usize = 64 << 10;
@@ -73,7 +79,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Creates a session and its credentials. Both sides use one certificate, whose key only the encrypted response carries.
+    /// Creates a session and its credentials. Both sides use one certificate, whose key only the
+    /// encrypted response carries.
     pub(super) fn new(
         meeting: Meeting,
         pod: Value,
@@ -115,7 +122,8 @@ impl Session {
         ))
     }
 
-    /// Serves the connections of `kubectl`. Ends with the stream, or once `kubectl` has no connection and opens none.
+    /// Serves the connections of `kubectl`. Ends with the stream, or once `kubectl` has no
+    /// connection and opens none.
     pub(super) async fn serve(&self, stores: &Stores<'_>) {
         let mut connections = FuturesUnordered::new();
         let mut next = Box::pin(stores.uplink.meet(&self.meeting, Side::Host));
@@ -176,7 +184,8 @@ impl Session {
         })
     }
 
-    /// Opens the pod's stream. Forwards only the headers of the upgrade, so that the user can impersonate nobody.
+    /// Opens the pod's stream. Forwards only the headers of the upgrade, so that the user can
+    /// impersonate nobody.
     async fn open_stream(
         &self,
         stores: &Stores<'_>,
@@ -225,7 +234,8 @@ impl Session {
         Ok((response, Some(both)))
     }
 
-    /// Records an Event about the session on the pod. The Event omits the command, which may contain a password.
+    /// Records an Event about the session on the pod. The Event omits the command, which may
+    /// contain a password.
     async fn record(&self, cluster: &Cluster, subresource: &str) {
         let event = Event {
             type_: EventType::Normal,
@@ -268,7 +278,8 @@ fn refusal(status: StatusCode, message: &str) -> Response<Body> {
     )
 }
 
-/// Copies bytes in both directions until the user has closed the connection or left it idle. Input that the pod no longer takes is dropped, so that its last output arrives.
+/// Copies bytes in both directions until the user has closed the connection or left it idle. Input
+/// that the pod no longer takes is dropped, so that its last output arrives.
 async fn splice(user: Upgraded, pod: Upgraded) {
     let (from_user, mut to_user) = io::split(TokioIo::new(user));
     let (from_pod, mut to_pod) = io::split(TokioIo::new(pod));

@@ -1,4 +1,5 @@
-//! The `ServiceAccount` that the operator impersonates in a workload's namespace, and its `RoleBinding`.
+//! The `ServiceAccount` that the operator impersonates in a workload's namespace, and its
+//! `RoleBinding`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,8 +19,8 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
-/// The chart's `FlowSchema` matches this group. An explicit group also keeps the API server from adding `system:serviceaccounts`, with
-/// any rights bound to it.
+/// The chart's `FlowSchema` matches this group. An explicit group also keeps the API server from
+/// adding `system:serviceaccounts`, with any rights bound to it.
 const GROUP: &str = "hanse.dev:appliers";
 
 /// How long the RBAC cache of an API server may take to see a `RoleBinding`.
@@ -39,12 +40,14 @@ pub(crate) fn impersonate(
     Ok(())
 }
 
-/// By namespace: the resource version of the `RoleBinding`, and when this process first saw that version.
+/// By namespace: the resource version of the `RoleBinding`, and when this process first saw that
+/// version.
 #[derive(Default)]
 pub(crate) struct Bindings(Mutex<BTreeMap<String, (String, Instant)>>);
 
 impl Bindings {
-    /// Binds the applier of `namespace` to `role`. Returns the time after which a refusal by RBAC is final.
+    /// Binds the applier of `namespace` to `role`. Returns the time after which a refusal by RBAC
+    /// is final.
     pub(crate) async fn ensure(
         &self,
         client: &Client,
@@ -81,7 +84,8 @@ impl Bindings {
     }
 }
 
-/// Uses server-side apply, because RBAC can limit `create` to one name only if the name is in the URL.
+/// Uses server-side apply, because RBAC can limit `create` to one name only if the name is in the
+/// URL.
 async fn bind(client: &Client, namespace: &str, role: &str) -> Result<RoleBinding, CallError> {
     let api: Api<RoleBinding> = Api::namespaced(client.clone(), namespace);
     let binding = Patch::Apply(json!({
@@ -91,7 +95,8 @@ async fn bind(client: &Client, namespace: &str, role: &str) -> Result<RoleBindin
         "subjects": [{"kind": "ServiceAccount", "name": APPLIER, "namespace": namespace}],
     }));
     match bounded(api.patch(APPLIER, &applying(), &binding)).await {
-        // A Helm release with another name left this RoleBinding behind, and `roleRef` is immutable.
+        // A Helm release with another name left this RoleBinding behind, and `roleRef` is
+        // immutable.
         Err(CallError::Immutable { message } | CallError::Refused { code: 422, message })
             if message.starts_with("roleRef") =>
         {

@@ -1,4 +1,5 @@
-//! The objects that a `HorizontalPodAutoscaler` of this cluster scales. KEDA makes an HPA for each `ScaledObject`.
+//! The objects that a `HorizontalPodAutoscaler` of this cluster scales. KEDA makes an HPA for each
+//! `ScaledObject`.
 //!
 //! The watch starts when a replica count is first found to be set through the `scale` subresource.
 
@@ -18,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{id::ObjectId, live::Live, owned::scaled_by};
 
-/// The debounce time for changes of autoscalers. Each autoscaler writes its status every few seconds.
+/// The debounce time for changes of autoscalers. Each autoscaler writes its status every few
+/// seconds.
 const COLLECT: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
@@ -31,7 +33,8 @@ pub(crate) struct Autoscalers {
 }
 
 impl Autoscalers {
-    /// The field manager of the autoscaler that has set the replica count of an object. `managedFields` outlive an autoscaler.
+    /// The field manager of the autoscaler that has set the replica count of an object.
+    /// `managedFields` outlive an autoscaler.
     pub(crate) fn manager_of<'a>(
         &self,
         id: &ObjectId,
@@ -41,7 +44,8 @@ impl Autoscalers {
         scaled_by(live, path).filter(|_| self.may_scale(id))
     }
 
-    /// Whether an autoscaler targets this object. Also true until the first list of autoscalers is complete.
+    /// Whether an autoscaler targets this object. Also true until the first list of autoscalers is
+    /// complete.
     fn may_scale(&self, id: &ObjectId) -> bool {
         let targets = self.targets.lock();
         if let Some(targets) = &*targets {
@@ -52,7 +56,8 @@ impl Autoscalers {
         true
     }
 
-    /// Queues a round for each workload whose objects gain or lose an autoscaler. Runs until the future is dropped.
+    /// Queues a round for each workload whose objects gain or lose an autoscaler. Runs until the
+    /// future is dropped.
     pub(crate) async fn follow(&self, client: &Client, live: &Live, stop: &CancellationToken) {
         self.needed.notified().await;
         let watched: Watched<HorizontalPodAutoscaler> = Watched::default();

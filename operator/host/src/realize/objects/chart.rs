@@ -25,7 +25,8 @@ pub(crate) struct Chart {
 pub(crate) struct KnownChart(Mutex<Option<(Instant, Arc<Chart>)>>);
 
 impl KnownChart {
-    /// Returns the chart's settings. If a read fails, the cached settings stay in force, because a change of settings restarts pods.
+    /// Returns the chart's settings. If a read fails, the cached settings stay in force, because a
+    /// change of settings restarts pods.
     pub(crate) async fn get(&self, cluster: &Cluster) -> Result<Arc<Chart>, CallError> {
         let known = self.0.lock().clone();
         if let Some((_, chart)) = known.clone().filter(|(read, _)| read.elapsed() < FRESH) {
@@ -55,7 +56,8 @@ async fn read(cluster: &Cluster) -> Result<Chart, CallError> {
     })
 }
 
-/// Reads the registry logins, and skips a missing Secret as the kubelet does. The pods keep their reference meanwhile, so rotating a Secret restarts no pod.
+/// Reads the registry logins, and skips a missing Secret as the kubelet does. The pods keep their
+/// reference meanwhile, so rotating a Secret restarts no pod.
 async fn read_logins(cluster: &Cluster, names: &[String]) -> Result<RegistryLogins, CallError> {
     let secrets = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
     let mut logins = RegistryLogins::default();

@@ -1,4 +1,5 @@
-//! Keeps the garbage collector from deleting PVCs with their owner object, and erases kept PVCs on request.
+//! Keeps the garbage collector from deleting PVCs with their owner object, and erases kept PVCs on
+//! request.
 
 use std::ops::ControlFlow;
 
@@ -13,10 +14,12 @@ use super::{CLAIM_POLICY, Objects, id::ObjectId, marks::workload_of};
 
 pub(crate) const CLAIM: &str = "PersistentVolumeClaim";
 
-/// The annotation that names the workload of a PVC which a controller created for a since deleted object of that workload.
+/// The annotation that names the workload of a PVC which a controller created for a since deleted
+/// object of that workload.
 const LEFT_BY_ANNOTATION: &str = "hanse.dev/left-by";
 
-/// Removes `owner` from the owner references of its PVCs. Returns whether `owner` can be deleted now; if not, its status will change.
+/// Removes `owner` from the owner references of its PVCs. Returns whether `owner` can be deleted
+/// now; if not, its status will change.
 pub(crate) async fn release(
     objects: &Objects,
     id: &ObjectId,
@@ -53,7 +56,8 @@ pub(crate) async fn release(
     Ok(true)
 }
 
-/// Makes a `StatefulSet` retain its PVCs when it is deleted. Returns whether its controller has observed that policy, and so will not add the owner references again.
+/// Makes a `StatefulSet` retain its PVCs when it is deleted. Returns whether its controller has
+/// observed that policy, and so will not add the owner references again.
 pub(crate) async fn retain(
     objects: &Objects,
     id: &ObjectId,
@@ -70,7 +74,8 @@ pub(crate) async fn retain(
     Ok(observed.is_none() || observed >= set.metadata.generation)
 }
 
-/// Deletes the PVCs that were created for a workload, unless another object or workload has taken them over.
+/// Deletes the PVCs that were created for a workload, unless another object or workload has taken
+/// them over.
 pub(crate) async fn erase(objects: &Objects, key: &WorkloadKey) -> Result<(), CallError> {
     for claim in list(objects, "").await? {
         let annotations = claim.annotations.clone().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Closes and opens the [`Hold`] of a source: the admission policy that denies the application's pods while it may run in another member.
+//! Closes and opens the [`Hold`] of a source: the admission policy that denies the application's
+//! pods while it may run in another member.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -20,19 +21,23 @@ use super::{Actor, Objects, Write, id::ObjectId};
 const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`, and restart \
     an API server that has seen the policy's binding deleted";
 
-/// The key in the `ConfigMap` of a hold that records that this member was a standby while the hold was closed.
+/// The key in the `ConfigMap` of a hold that records that this member was a standby while the hold
+/// was closed.
 const FOLLOWED: &str = "followed";
 
 /// The key in the `ConfigMap` of a hold whose pods get fences, whether it is open or closed.
 pub(crate) const FENCED: &str = "fenced";
 
-/// The key in the `ConfigMap` that lists the PVCs that no pod of the application may mount, whether the hold is open or closed.
+/// The key in the `ConfigMap` that lists the PVCs that no pod of the application may mount, whether
+/// the hold is open or closed.
 const LOST: &str = "lost";
 
-/// The key in the `ConfigMap` of a closed hold that lists the running Jobs of hooks and of custom objects.
+/// The key in the `ConfigMap` of a closed hold that lists the running Jobs of hooks and of custom
+/// objects.
 const JOBS: &str = "jobs";
 
-/// The hold of one workload. If a method returns `Some`, the string says what the caller must wait for.
+/// The hold of one workload. If a method returns `Some`, the string says what the caller must wait
+/// for.
 pub(crate) struct Holder<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) objects: &'a Objects,
@@ -46,7 +51,8 @@ pub(crate) struct Holder<'a> {
 }
 
 impl Holder<'_> {
-    /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the volumes while the hold is closed.
+    /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the
+    /// volumes while the hold is closed.
     pub(crate) async fn close(&self, follows: bool) -> Result<Option<String>, CallError> {
         let found = self.config_map().await?.unwrap_or_default();
         let mut closed = self.closed(self.has_fences && found[FENCED] == "true");
@@ -86,7 +92,8 @@ impl Holder<'_> {
         })
     }
 
-    /// The names of the Jobs of the release's hooks and custom objects. The admission policy cannot recognize these Jobs from their pods alone.
+    /// The names of the Jobs of the release's hooks and custom objects. The admission policy cannot
+    /// recognize these Jobs from their pods alone.
     async fn task_jobs(&self) -> Result<Vec<String>, CallError> {
         let of = GroupKind {
             group: "batch".to_owned(),
@@ -104,7 +111,8 @@ impl Holder<'_> {
             .visit(&kind, self.namespace, ListParams::default(), collect)
             .await
         {
-            // The chart's values may grant no RBAC permission for Jobs, and the hold has to close anyway.
+            // The chart's values may grant no RBAC permission for Jobs, and the hold has to close
+            // anyway.
             Err(error) if !error.lacks_rights() => Err(error),
             Ok(_) | Err(_) => Ok(names),
         }
@@ -127,7 +135,8 @@ impl Holder<'_> {
         }
     }
 
-    /// Admits the application's pods, and makes their controllers retry at once. If the volumes have followed another primary, the hold stays closed until the mover's last restore is done.
+    /// Admits the application's pods, and makes their controllers retry at once. If the volumes
+    /// have followed another primary, the hold stays closed until the mover's last restore is done.
     pub(crate) async fn open(&self, is_restored: bool) -> Result<Option<String>, CallError> {
         let found = self.config_map().await?.unwrap_or_default();
         if found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored {
@@ -153,7 +162,8 @@ impl Holder<'_> {
         self.wake(|set| is_wake_due(set, now_ms)).await
     }
 
-    /// Ends the backoff of each `ReplicaSet` and `StatefulSet` of the application that matches `is_due`.
+    /// Ends the backoff of each `ReplicaSet` and `StatefulSet` of the application that matches
+    /// `is_due`.
     async fn wake(&self, is_due: impl Fn(&Value) -> bool) -> Result<(), CallError> {
         let (client, all) = (&self.cluster.client, ListParams::default());
         let replica_sets =
@@ -186,7 +196,8 @@ impl Holder<'_> {
             .is_some_and(|found| found[FENCED] == "true"))
     }
 
-    /// Sets whether the webhook adds fences to pods and the admission policy requires them. The hold stays open or closed.
+    /// Sets whether the webhook adds fences to pods and the admission policy requires them. The
+    /// hold stays open or closed.
     pub(crate) async fn require_fences(&self, is_fenced: bool) -> Result<(), CallError> {
         let Some(found) = self.objects.get(&self.id(), "v1").await? else {
             return Ok(());
@@ -241,7 +252,8 @@ impl Holder<'_> {
         Ok(found.is_some_and(|found| found[FOLLOWED] == "true"))
     }
 
-    /// Returns an owner reference to the hold's `ConfigMap`. An object with this reference is garbage-collected with the hold, and no other controller adopts it.
+    /// Returns an owner reference to the hold's `ConfigMap`. An object with this reference is
+    /// garbage-collected with the hold, and no other controller adopts it.
     pub(crate) async fn as_owner(&self) -> Result<Value, CallError> {
         let id = self.id();
         let found = self.objects.get(&id, "v1").await?;
@@ -311,7 +323,8 @@ impl Holder<'_> {
             .await
     }
 
-    /// Whether the policy denies a dry run of `pod`. Other checks, such as a quota, run after the policy, so their refusal counts as not denied.
+    /// Whether the policy denies a dry run of `pod`. Other checks, such as a quota, run after the
+    /// policy, so their refusal counts as not denied.
     async fn denies(&self, pod: &Value) -> Result<bool, CallError> {
         match self.try_pod(pod).await {
             Err(error) if error.to_string().contains(HELD) => Ok(true),

@@ -1,4 +1,5 @@
-//! Preserves the fields in which a manifest has a placeholder that another controller fills: CA bundles, empty keys of a Secret, pull secrets. Pure.
+//! Preserves the fields in which a manifest has a placeholder that another controller fills: CA
+//! bundles, empty keys of a Secret, pull secrets. Pure.
 
 use hanse_crds::names;
 use serde_json::{Value, json};
@@ -13,7 +14,8 @@ pub(crate) fn has_placeholder(id: &ObjectId, object: &Value) -> bool {
     !placeholders(id, object).is_empty() || has_pull_secrets(id, object)
 }
 
-/// Changes `object` so that applying it keeps the values that were injected into `live`, which is null if the object does not exist.
+/// Changes `object` so that applying it keeps the values that were injected into `live`, which is
+/// null if the object does not exist.
 pub(crate) fn keep(id: &ObjectId, object: &mut Value, live: &Value) {
     for Placeholder {
         parent,
@@ -107,7 +109,8 @@ fn has_pull_secrets(id: &ObjectId, object: &Value) -> bool {
     id.is("", "ServiceAccount") && object["imagePullSecrets"].is_array()
 }
 
-/// `imagePullSecrets` is an atomic list, so it is applied together with the injected names. An annotation distinguishes them from names that were removed from the manifest.
+/// `imagePullSecrets` is an atomic list, so it is applied together with the injected names. An
+/// annotation distinguishes them from names that were removed from the manifest.
 fn keep_pull_secrets(account: &mut Value, live: &Value) {
     let names_in = |account: &Value| -> Vec<String> {
         let secrets = account["imagePullSecrets"].as_array().into_iter().flatten();

@@ -1,4 +1,5 @@
-//! This process's cache of the stored inventories. An entry lasts as long as its `ConfigMap`, so it can outlive the placement.
+//! This process's cache of the stored inventories. An entry lasts as long as its `ConfigMap`, so it
+//! can outlive the placement.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,8 @@ pub(crate) struct Inventories<'a> {
     cluster: &'a Cluster,
     objects: &'a Objects,
     known: Mutex<ByWorkload>,
-    /// The objects with Hanse's marks that no inventory names, once a removal has searched for them.
+    /// The objects with Hanse's marks that no inventory names, once a removal has searched for
+    /// them.
     unlisted: OnceCell<Mutex<ByWorkload>>,
 }
 
@@ -83,7 +85,8 @@ impl<'a> Inventories<'a> {
             .collect()
     }
 
-    /// Reads the inventories that earlier processes stored, and watches their objects. Retries until all are read.
+    /// Reads the inventories that earlier processes stored, and watches their objects. Retries
+    /// until all are read.
     pub(crate) async fn read_all(&self, live: &Live) {
         let mut failures = 0;
         loop {
@@ -112,7 +115,8 @@ impl<'a> Inventories<'a> {
     ) -> Result<(), CallError> {
         let mut inventory = match self.lock().get_mut(key) {
             Some(outdated) if outdated.needs_migration => {
-                // This comes before any call that may fail: a `Single` has to stop with the lease in any case.
+                // This comes before any call that may fail: a `Single` has to stop with the lease
+                // in any case.
                 if let Some(Ok(Command::PutWorkload { spec, .. })) =
                     placement.map(|placement| placement.proof.read())
                 {
@@ -145,7 +149,8 @@ impl<'a> Inventories<'a> {
             marked::find(self.objects, is_unknown).await.map(Mutex::new)
         };
         let unlisted = self.unlisted.get_or_try_init(find).await?;
-        // These may be objects that a confirmed removal has retained. In the cache of inventories they would look like a stray: a workload with objects and no placement.
+        // These may be objects that a confirmed removal has retained. In the cache of inventories
+        // they would look like a stray: a workload with objects and no placement.
         Ok(unlisted.lock().get(key).cloned())
     }
 

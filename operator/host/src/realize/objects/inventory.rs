@@ -1,6 +1,10 @@
-//! The list of the objects that were applied in this cluster for a workload. The list outlives this process and its volume.
+//! The list of the objects that were applied in this cluster for a workload. The list outlives this
+//! process and its volume.
 //!
-//! Each placement has one `ConfigMap` in the operator's namespace. The `ConfigMap` is written *before* objects are applied, with the union of the old and the new objects, and trimmed after the objects that are no longer wanted are gone: at any moment it names at least every object that may exist. Its epoch is the fencing token that keeps an older plan from being applied.
+//! Each placement has one `ConfigMap` in the operator's namespace. The `ConfigMap` is written
+//! *before* objects are applied, with the union of the old and the new objects, and trimmed after
+//! the objects that are no longer wanted are gone: at any moment it names at least every object
+//! that may exist. Its epoch is the fencing token that keeps an older plan from being applied.
 
 mod format1;
 #[cfg(test)]
@@ -40,20 +44,23 @@ pub(crate) struct Inventory {
     /// The federation that decided `epoch`; `None` if it was not recorded yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) federation: Option<FederationId>,
-    /// The sequence number of each author's last command that was applied, so that a leader cannot go back to an earlier command.
+    /// The sequence number of each author's last command that was applied, so that a leader cannot
+    /// go back to an earlier command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) signed: BTreeMap<PublicKey, u64>,
     /// Every object that may exist.
     #[serde(with = "listed")]
     pub(crate) objects: BTreeMap<ObjectId, Entry>,
-    /// The adopted objects that were deleted because nothing of the workload is to run here now. When the workload runs again, they still
-    /// count as adopted.
+    /// The adopted objects that were deleted because nothing of the workload is to run here now.
+    /// When the workload runs again, they still count as adopted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) stopped: BTreeSet<ObjectId>,
-    /// The PVCs, objects with PVC templates and `CronJob`s that are idle here while another host runs their pods.
+    /// The PVCs, objects with PVC templates and `CronJob`s that are idle here while another host
+    /// runs their pods.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) elsewhere: BTreeSet<ObjectId>,
-    /// The PVCs that already existed when the workload started here, each with the generation in which this is reported.
+    /// The PVCs that already existed when the workload started here, each with the generation in
+    /// which this is reported.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) old_claims: BTreeMap<String, Generation>,
     /// The workload's links to the other workloads of its chart. The removal needs them too.
@@ -68,10 +75,12 @@ pub(crate) struct Inventory {
     /// The revision that most voters certified last, with `spec.rollout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollout: Option<Assignment>,
-    /// The gate that failed in the test of `rollout`, so that a restart of the operator does not apply that revision again.
+    /// The gate that failed in the test of `rollout`, so that a restart of the operator does not
+    /// apply that revision again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failed_gate: Option<String>,
-    /// The last request to restart a pod that was carried out, or that is older than the workload's pods here.
+    /// The last request to restart a pod that was carried out, or that is older than the workload's
+    /// pods here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restarted: Option<Epoch>,
     /// The last epoch at which this member was the primary of `spec.data` and stayed ready.
@@ -86,24 +95,29 @@ pub(crate) struct Inventory {
     /// Whether the pods of that source work with their fences; `None` until that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fence_trial: Option<FenceTrial>,
-    /// When a source tries its fences again, in seconds since 1970, after the fence of a trial pod has reached no operator.
+    /// When a source tries its fences again, in seconds since 1970, after the fence of a trial pod
+    /// has reached no operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_trial: Option<i64>,
     /// The copy that outlives the deleted workload here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kept: Option<Box<Kept>>,
-    /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
+    /// The object that stores the ACME challenges of each host name, by that name without a
+    /// wildcard label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
-    /// Whether Hanse's containers leave their user to the cluster's admission. The first round decides this for good, because another user could not open the existing files.
+    /// Whether Hanse's containers leave their user to the cluster's admission. The first round
+    /// decides this for good, because another user could not open the existing files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_assigned_users: bool,
-    /// Whether the inventory is stored in format 1, so that its objects may still have the marks of that format.
+    /// Whether the inventory is stored in format 1, so that its objects may still have the marks of
+    /// that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,
 }
 
-/// The objects of a source. They get Hanse's labels and no annotation, so the code that deletes, stops or applies objects does not treat them as Hanse's.
+/// The objects of a source. They get Hanse's labels and no annotation, so the code that deletes,
+/// stops or applies objects does not treat them as Hanse's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Observed {
@@ -114,10 +128,12 @@ pub(crate) struct Observed {
     pub(crate) runs: bool,
     /// The hold that covers the pods of a `Single`.
     pub(crate) hold: Option<Hold>,
-    /// The additions that the webhook makes to the held pods, if they get fences. The webhook of either operator reads them here.
+    /// The additions that the webhook makes to the held pods, if they get fences. The webhook of
+    /// either operator reads them here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) admission: Option<Admission>,
-    /// The `Cluster` of the workload's data driver, with the additions that the webhook gives that object when its tool creates it again.
+    /// The `Cluster` of the workload's data driver, with the additions that the webhook gives that
+    /// object when its tool creates it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) database: Option<(ObjectId, DatabaseSetup)>,
     /// The PVCs whose data is copied.
@@ -132,7 +148,8 @@ pub(crate) struct Kept {
     pub(crate) namespace: String,
     /// The workload's PVCs, as they were at the deletion.
     pub(crate) claims: BTreeSet<String>,
-    /// The PVCs in `claims` that the garbage collector would have deleted with their `StatefulSet` or database.
+    /// The PVCs in `claims` that the garbage collector would have deleted with their `StatefulSet`
+    /// or database.
     pub(crate) owned_claims: BTreeSet<String>,
     /// Whether the workload's other objects are gone, and the kept objects have their annotation.
     pub(crate) is_settled: bool,
@@ -151,7 +168,8 @@ pub(crate) enum FenceTrial {
     },
 }
 
-/// This member's part in a tenure, under which a `Single` keeps running after its host's lease has ended. An operator without a lease trusts only this record, because its slice may be old.
+/// This member's part in a tenure, under which a `Single` keeps running after its host's lease has
+/// ended. An operator without a lease trusts only this record, because its slice may be old.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Permit {
@@ -173,8 +191,8 @@ fn is_blank(stay: &Stay) -> bool {
 }
 
 impl Inventory {
-    /// The last applied epoch, if `federation` decided it. A federation that was founded after the loss of the deciding federation
-    /// starts at epoch 0.
+    /// The last applied epoch, if `federation` decided it. A federation that was founded after the
+    /// loss of the deciding federation starts at epoch 0.
     pub(crate) fn epoch_in(&self, federation: &FederationId) -> Epoch {
         match &self.federation {
             Some(decided) if decided != federation => Epoch(0),
@@ -182,7 +200,9 @@ impl Inventory {
         }
     }
 
-    /// Forgets the authors' sequence numbers if they come from another ledger than that of `federation`. A ledger that was founded anew, or continued without a majority of its voters, may lack the last commands and reuse their numbers.
+    /// Forgets the authors' sequence numbers if they come from another ledger than that of
+    /// `federation`. A ledger that was founded anew, or continued without a majority of its voters,
+    /// may lack the last commands and reuse their numbers.
     pub(crate) fn forget_numbers_of_others(&mut self, federation: &FederationView) {
         let began = federation
             .succession
@@ -256,9 +276,11 @@ pub(crate) struct Entry {
     pub(crate) version: String,
     /// The wave that the object was applied in; the last wave is removed first.
     pub(crate) wave: u8,
-    /// Whether Hanse made the object. An adopted object is never deleted, except to stop it with the lease.
+    /// Whether Hanse made the object. An adopted object is never deleted, except to stop it with
+    /// the lease.
     pub(crate) made: bool,
-    /// How the object is stopped when this member's lease ends; `None` if it may keep running or runs nothing.
+    /// How the object is stopped when this member's lease ends; `None` if it may keep running or
+    /// runs nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stop: Option<Stop>,
     /// The path of the object's replica count, if it scales.
@@ -311,7 +333,8 @@ const PAGE: u32 = 500;
 
 type Inventories = BTreeMap<WorkloadKey, Inventory>;
 
-/// Returns every readable inventory in this cluster, and also an error if an inventory is unreadable: its objects would never be removed.
+/// Returns every readable inventory in this cluster, and also an error if an inventory is
+/// unreadable: its objects would never be removed.
 pub(crate) async fn list(
     cluster: &Cluster,
 ) -> Result<(Inventories, Result<(), CallError>), CallError> {
@@ -407,7 +430,8 @@ fn api(cluster: &Cluster) -> Api<ConfigMap> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
-/// Returns the name of the inventory's `ConfigMap`. It contains the short id of `key`, because a key can be longer than an object name.
+/// Returns the name of the inventory's `ConfigMap`. It contains the short id of `key`, because a
+/// key can be longer than an object name.
 fn name(key: &WorkloadKey) -> String {
     format!("hanse-{}", key.id())
 }

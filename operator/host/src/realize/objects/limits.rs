@@ -1,4 +1,5 @@
-//! Reads the `LimitRanges` and the `ResourceQuotas` of namespaces, to which Hanse fits its containers.
+//! Reads the `LimitRanges` and the `ResourceQuotas` of namespaces, to which Hanse fits its
+//! containers.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -40,7 +41,8 @@ impl KnownLimits {
     }
 }
 
-/// Reads the limits of `namespace`. If the operator may not list a kind, it assumes that the namespace has no object of that kind.
+/// Reads the limits of `namespace`. If the operator may not list a kind, it assumes that the
+/// namespace has no object of that kind.
 pub(crate) async fn read(client: &Client, namespace: &str) -> Result<NamespaceLimits, CallError> {
     let (mut limits, some) = (
         NamespaceLimits::default(),

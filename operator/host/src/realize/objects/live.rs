@@ -1,6 +1,8 @@
 //! The watch cache of the objects that carry Hanse's marks: one watch per kind, started on demand.
 //!
-//! A change to an object queues a round for its workload. An object that was deleted is remembered as gone, so that the next round applies it again. While the API server cannot be reached the last known objects stay.
+//! A change to an object queues a round for its workload. An object that was deleted is remembered
+//! as gone, so that the next round applies it again. While the API server cannot be reached the
+//! last known objects stay.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,7 +46,9 @@ pub(crate) struct Live {
     agenda: Agenda<WorkloadKey>,
     objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, State)>>>,
     watched: Arc<Mutex<BTreeSet<GroupKind>>>,
-    /// The objects that were seen to have completed or failed. A Job's TTL can delete it before a round sees it. Each entry has the hash of the object's manifest, because another object may have taken the name.
+    /// The objects that were seen to have completed or failed. A Job's TTL can delete it before a
+    /// round sees it. Each entry has the hash of the object's manifest, because another object may
+    /// have taken the name.
     ended: Arc<Mutex<BTreeMap<ObjectId, (End, Digest)>>>,
     /// The workloads whose source is this member.
     pub(crate) sources: Arc<Mutex<BTreeSet<WorkloadKey>>>,
@@ -55,7 +59,8 @@ pub(crate) struct Live {
 #[derive(Debug)]
 enum State {
     Present(Seen),
-    /// The object was deleted. Holds the `resourceVersion` of the deletion, if the watch has shown it.
+    /// The object was deleted. Holds the `resourceVersion` of the deletion, if the watch has shown
+    /// it.
     Gone(Option<u64>),
 }
 
@@ -71,7 +76,8 @@ impl State {
         self.present().is_none()
     }
 
-    /// Whether `seen` adds nothing to this state. A watch's events are in order, but the response to a call can arrive after the event of a later deletion.
+    /// Whether `seen` adds nothing to this state. A watch's events are in order, but the response
+    /// to a call can arrive after the event of a later deletion.
     fn outdates(&self, seen: &Seen, origin: Origin) -> bool {
         match self {
             Self::Present(known) => !seen.is_newer(known),
@@ -159,7 +165,8 @@ impl Live {
         self.ended.lock().contains_key(id)
     }
 
-    /// How the newest object of this id has ended, even if it is gone, with the hash of its manifest.
+    /// How the newest object of this id has ended, even if it is gone, with the hash of its
+    /// manifest.
     pub(crate) fn end(&self, id: &ObjectId) -> Option<(End, Digest)> {
         self.ended.lock().get(id).cloned()
     }
@@ -215,7 +222,8 @@ impl Live {
         }
     }
 
-    /// Watches a kind until it is no longer served in this version. Returns whether the kind was listed successfully at least once.
+    /// Watches a kind until it is no longer served in this version. Returns whether the kind was
+    /// listed successfully at least once.
     async fn follow(&self, kind: &GroupKind, resource: &ApiResource) -> bool {
         let version = &resource.version;
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), resource);
@@ -249,7 +257,8 @@ impl Live {
                 Err(_) => {}
             }
         }
-        // Kubernetes 1.33 lets an apply recreate an object while its CRD terminates, and sends no event when the object is deleted with the CRD.
+        // Kubernetes 1.33 lets an apply recreate an object while its CRD terminates, and sends no
+        // event when the object is deleted with the CRD.
         let crds: Api<CustomResourceDefinition> = Api::all(self.client.clone());
         let name = format!("{}.{}", resource.plural, resource.group);
         if kind.is_custom() && matches!(optional(crds.get_metadata(&name)).await, Ok(None)) {
@@ -275,7 +284,8 @@ impl Live {
         self.store(id, key, value, Origin::Answer);
     }
 
-    /// Caches `value`, unless the cached state is at least as new. Returns whether the cache changed.
+    /// Caches `value`, unless the cached state is at least as new. Returns whether the cache
+    /// changed.
     fn store(&self, id: &ObjectId, key: &WorkloadKey, value: &Value, origin: Origin) -> bool {
         let mut objects = self.objects.lock();
         let (known, seen) = (objects.get(id), Seen::of(value));
@@ -300,7 +310,8 @@ impl Live {
         true
     }
 
-    /// Records the deletion of an object whose last state was `last`. Keeps a newer object that was created with the same name since.
+    /// Records the deletion of an object whose last state was `last`. Keeps a newer object that was
+    /// created with the same name since.
     fn deleted(&self, id: &ObjectId, last: Option<&Seen>) {
         let mut objects = self.objects.lock();
         let Some((key, object)) = objects.get_mut(id) else {

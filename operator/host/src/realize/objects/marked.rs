@@ -1,6 +1,9 @@
-//! The objects in this cluster that carry Hanse's marks and that no inventory names: somebody deleted the inventory.
+//! The objects in this cluster that carry Hanse's marks and that no inventory names: somebody
+//! deleted the inventory.
 //!
-//! A removal must not be confirmed before they are gone. The search runs once per process, the first time that a workload without a known inventory is to be removed. This process knows the objects that it applies itself.
+//! A removal must not be confirmed before they are gone. The search runs once per process, the
+//! first time that a workload without a known inventory is to be removed. This process knows the
+//! objects that it applies itself.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -20,9 +23,11 @@ use super::{
     marks::workload_of,
 };
 
-/// Builds an inventory for each workload that has marked objects here and matches `is_unknown`. Each object gets the default wave of its kind.
+/// Builds an inventory for each workload that has marked objects here and matches `is_unknown`.
+/// Each object gets the default wave of its kind.
 ///
-/// Makes one list request per kind. Skips a kind that the operator may not list, because the operator may not apply objects of that kind either.
+/// Makes one list request per kind. Skips a kind that the operator may not list, because the
+/// operator may not apply objects of that kind either.
 pub(crate) async fn find(
     objects: &Objects,
     is_unknown: impl Fn(&WorkloadKey) -> bool,
@@ -59,7 +64,8 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// An object with an owner is deleted with that owner. A controller may have copied the marks to it.
+/// An object with an owner is deleted with that owner. A controller may have copied the marks to
+/// it.
 fn has_owner(metadata: &ObjectMeta) -> bool {
     let owners = metadata.owner_references.as_ref();
     owners.is_some_and(|owners| !owners.is_empty())

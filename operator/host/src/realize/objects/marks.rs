@@ -1,7 +1,9 @@
-//! The labels and annotations ("marks") that show for which workload an object in this cluster was applied. Pure.
+//! The labels and annotations ("marks") that show for which workload an object in this cluster was
+//! applied. Pure.
 //!
-//! The annotation carries the whole key and identifies the workload of the object. The label carries a short id,
-//! because a label's value holds 63 characters and a name may have 253. Three more labels are for people to select by.
+//! The annotation carries the whole key and identifies the workload of the object. The label
+//! carries a short id, because a label's value holds 63 characters and a name may have 253. Three
+//! more labels are for people to select by.
 
 use std::collections::BTreeMap;
 
@@ -68,13 +70,14 @@ pub(crate) fn workload_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
         .get(names::WORKLOAD_ANNOTATION)?
         .parse()
         .ok()?;
-    // The annotation alone is no proof: a copy of the object under another name keeps its annotations. An object
-    // without the label is no longer managed by Hanse.
+    // The annotation alone is no proof: a copy of the object under another name keeps its
+    // annotations. An object without the label is no longer managed by Hanse.
     let label = metadata.labels.as_ref()?.get(names::WORKLOAD_LABEL)?;
     (*label == key.id()).then_some(key)
 }
 
-/// Returns the workload that observes this object in its source. Such an object has Hanse's labels and no annotation.
+/// Returns the workload that observes this object in its source. Such an object has Hanse's labels
+/// and no annotation.
 pub(crate) fn observer_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
     let label = |name: &str| metadata.labels.as_ref()?.get(name);
     let key = WorkloadKey {

@@ -1,7 +1,7 @@
 //! The fields of an object that Hanse applied, and the fields that others decide. Pure.
 //!
-//! An API server records in `metadata.managedFields` which manager set which field. Only fields that Hanse applied are
-//! compared for drift: everything else in the object is somebody else's.
+//! An API server records in `metadata.managedFields` which manager set which field. Only fields
+//! that Hanse applied are compared for drift: everything else in the object is somebody else's.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use hanse_crds::names;
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
-/// The digest of the fields that Hanse applied, with their values. It changes if one of them is changed or taken over.
+/// The digest of the fields that Hanse applied, with their values. It changes if one of them is
+/// changed or taken over.
 pub(crate) fn fingerprint(object: &Value) -> Digest {
     let applied = managers(object).find(|entry| {
         entry["manager"] == names::FIELD_MANAGER
@@ -21,10 +22,12 @@ pub(crate) fn fingerprint(object: &Value) -> Digest {
     Digest(Sha256::digest(owned.to_string()).into())
 }
 
-/// The length, in bytes, from which a value of a `ConfigMap` or a `Secret` is cached only as its hash.
+/// The length, in bytes, from which a value of a `ConfigMap` or a `Secret` is cached only as its
+/// hash.
 const HEAVY: usize = 16 * 1024;
 
-/// Replaces the large values of a `ConfigMap` or a `Secret` with their hashes, so that the values can be compared without being cached. Returns any other object unchanged.
+/// Replaces the large values of a `ConfigMap` or a `Secret` with their hashes, so that the values
+/// can be compared without being cached. Returns any other object unchanged.
 pub(crate) fn light(mut object: Value) -> Value {
     let is_data = object["apiVersion"] == "v1"
         && (object["kind"] == "ConfigMap" || object["kind"] == "Secret");
@@ -42,7 +45,8 @@ pub(crate) fn light(mut object: Value) -> Value {
     object
 }
 
-/// Returns the controller that sets this object's replica count, at `path`, through the `scale` subresource. A person with kubectl is not a controller: a count set by hand is drift.
+/// Returns the controller that sets this object's replica count, at `path`, through the `scale`
+/// subresource. A person with kubectl is not a controller: a count set by hand is drift.
 pub(crate) fn scaled_by<'a>(object: &'a Value, path: &ScalePath) -> Option<&'a str> {
     let field = format!("/fieldsV1{}", path.managed_field());
     let scaling = managers(object)
@@ -69,7 +73,8 @@ const VERBS: [&str; 14] = [
     "taint",
 ];
 
-/// Whether the fields of this manager are drift: the manager is a person with kubectl, or Hanse itself when it scaled. A plugin of kubectl is a program like any other.
+/// Whether the fields of this manager are drift: the manager is a person with kubectl, or Hanse
+/// itself when it scaled. A plugin of kubectl is a program like any other.
 pub(crate) fn is_drift(manager: &str) -> bool {
     let verb = manager.strip_prefix("kubectl-");
     manager == names::FIELD_MANAGER
@@ -90,7 +95,8 @@ pub(crate) fn is_taken_over(object: &Value, field: &str) -> bool {
         && managers(object).any(|entry| entry["fieldsV1"].pointer(field).is_some())
 }
 
-/// The other managers with fields in a list or a block that `refusal` names. `refusal` has the form `FIELD: WHY; FIELD: WHY`.
+/// The other managers with fields in a list or a block that `refusal` names. `refusal` has the form
+/// `FIELD: WHY; FIELD: WHY`.
 pub(crate) fn managers_beside<'a>(object: &'a Value, refusal: &str) -> BTreeSet<&'a str> {
     let blocks: Vec<Vec<&str>> = refusal
         .split("; ")
@@ -135,7 +141,9 @@ fn managers(object: &Value) -> impl Iterator<Item = &Value> {
     entries.and_then(Value::as_array).into_iter().flatten()
 }
 
-/// The part of `value` that `fields` names, in the notation of `FieldsV1`: `f:<name>` is a field, `k:<keys>` an item of a list by its keys, `v:<value>` an item by its value, `i:<index>` an item by its index; an entry without children means the whole value.
+/// The part of `value` that `fields` names, in the notation of `FieldsV1`: `f:<name>` is a field,
+/// `k:<keys>` an item of a list by its keys, `v:<value>` an item by its value, `i:<index>` an item
+/// by its index; an entry without children means the whole value.
 fn project(value: &Value, fields: &Value) -> Value {
     let Some(fields) = fields.as_object() else {
         return Value::Null;

@@ -1,4 +1,5 @@
-//! Caches the pods of a namespace for all its workloads. The more pods the namespace has, the less often they are listed.
+//! Caches the pods of a namespace for all its workloads. The more pods the namespace has, the less
+//! often they are listed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +34,8 @@ const LONGEST: Duration = Duration::from_mins(1);
 /// The page size of list requests. Only the first page of Events is read.
 const PAGE: u32 = 500;
 
-/// The reasons of the Events that say why a pod is not created or does not start, in cases that no status explains.
+/// The reasons of the Events that say why a pod is not created or does not start, in cases that no
+/// status explains.
 const REASONS: [&str; 2] = ["FailedCreate", "FailedMount"];
 
 #[derive(Default)]
@@ -76,7 +78,8 @@ fn is_selected(labels: &BTreeSet<String>, selector: &str) -> bool {
 }
 
 impl PodLists {
-    /// Returns the newest pod list of `namespace`; `None` if there is none yet. Only the caller that finds it expired waits for the API server.
+    /// Returns the newest pod list of `namespace`; `None` if there is none yet. Only the caller
+    /// that finds it expired waits for the API server.
     pub(crate) async fn of(&self, client: &Client, namespace: &str) -> Option<Arc<PodList>> {
         let now = Instant::now();
         {
@@ -112,7 +115,8 @@ impl PodList {
         let mut list = Self::default();
         let events: Api<Event> = Api::namespaced(client.clone(), namespace);
         for reason in REASONS {
-            // Errors are ignored: without permission to list Events, the statuses of the pods are still useful.
+            // Errors are ignored: without permission to list Events, the statuses of the pods are
+            // still useful.
             let found = bounded(
                 events.list(
                     &ListParams::default()
@@ -190,7 +194,8 @@ impl PodList {
         }
     }
 
-    /// Why the pods with these labels, as `a=b,c=d`, do not start, or why the object with this UID cannot create them.
+    /// Why the pods with these labels, as `a=b,c=d`, do not start, or why the object with this UID
+    /// cannot create them.
     pub(crate) fn trouble(&self, labels: &str, uid: &str) -> Option<Wait> {
         let pod = self
             .troubled
@@ -200,7 +205,8 @@ impl PodList {
             .or_else(|| self.warnings.get(uid).map(Wait::from))
     }
 
-    /// Whether some pods with these labels are unready, and all of them are within the time of their startup probes.
+    /// Whether some pods with these labels are unready, and all of them are within the time of
+    /// their startup probes.
     pub(crate) fn are_starting(&self, labels: &str, now: Timestamp) -> bool {
         let mut pods = self
             .unready

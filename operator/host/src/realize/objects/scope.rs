@@ -18,7 +18,8 @@ use serde_json::Value;
 /// The page size of list requests. The timeout of a request bounds the number of pages.
 const PAGE: u32 = 500;
 
-/// The most pods and Events in a response. With messages of 1,024 characters, this many Events still fit.
+/// The most pods and Events in a response. With messages of 1,024 characters, this many Events
+/// still fit.
 const MAX_PODS: usize = 1_000;
 const MAX_EVENTS: usize = 100;
 
@@ -65,7 +66,8 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
-    /// `objects` are the [live objects](super::inventories::Inventories::live_objects) of the workload.
+    /// `objects` are the [live objects](super::inventories::Inventories::live_objects) of the
+    /// workload.
     pub(crate) async fn read(client: &Client, objects: &[Value]) -> Result<Self, CallError> {
         let field =
             |object: &Value, name: &str| object["metadata"][name].as_str().map(str::to_owned);
@@ -133,7 +135,8 @@ impl Scope {
         Api::namespaced_with(client.clone(), &self.namespace, &resource)
     }
 
-    /// Records an object's controller. Returns whether the object belongs to the workload, as far as its owners are known.
+    /// Records an object's controller. Returns whether the object belongs to the workload, as far
+    /// as its owners are known.
     fn note(&mut self, metadata: &ObjectMeta) -> bool {
         let uid = metadata.uid.clone().unwrap_or_default();
         let mut owners = metadata.owner_references.iter().flatten();

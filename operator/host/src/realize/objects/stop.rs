@@ -62,7 +62,8 @@ impl Objects {
         }
     }
 
-    /// Deletes the Jobs that a `CronJob` has started: they keep running when the `CronJob` is suspended.
+    /// Deletes the Jobs that a `CronJob` has started: they keep running when the `CronJob` is
+    /// suspended.
     async fn end_runs(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
         if !id.is("batch", "CronJob") {
             return Ok(());

@@ -1,4 +1,5 @@
-//! The reasons to keep an object: its annotations, and the objects that would be deleted with a Namespace or a CRD.
+//! The reasons to keep an object: its annotations, and the objects that would be deleted with a
+//! Namespace or a CRD.
 
 use hanse_core::{
     id::WorkloadKey,
@@ -15,7 +16,8 @@ use serde_json::Value;
 
 use super::{Kind, Objects, id::ObjectId, marks::workload_of};
 
-/// Why this object must stay: something that others made would be deleted with it. `None` if nothing would.
+/// Why this object must stay: something that others made would be deleted with it. `None` if
+/// nothing would.
 pub(crate) async fn users_of(
     objects: &Objects,
     key: &WorkloadKey,
@@ -97,7 +99,9 @@ fn is_made_by_kubernetes(resource: &ApiResource) -> bool {
     )
 }
 
-/// Names an object of this kind that neither this workload nor Kubernetes made. Searches all namespaces if `namespace` is `None`. In a single namespace it skips objects with an owner, which are deleted with that owner anyway.
+/// Names an object of this kind that neither this workload nor Kubernetes made. Searches all
+/// namespaces if `namespace` is `None`. In a single namespace it skips objects with an owner, which
+/// are deleted with that owner anyway.
 async fn foreign(
     objects: &Objects,
     key: &WorkloadKey,
@@ -111,7 +115,8 @@ async fn foreign(
         !owned
             && (kind.resource.kind.as_str(), name) != ("RoleBinding", APPLIER)
             && !is_in_every_namespace(&kind.resource.kind, name)
-            // An object of this workload that is still there was kept, or is still in the workload's inventory.
+            // An object of this workload that is still there was kept, or is still in the
+            // workload's inventory.
             && (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())
     };
     let plural = &kind.resource.plural;

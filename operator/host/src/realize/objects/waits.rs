@@ -1,6 +1,9 @@
-//! Watches the kinds that refused objects wait for, so that a placement is retried soon after the cause of the refusal is gone.
+//! Watches the kinds that refused objects wait for, so that a placement is retried soon after the
+//! cause of the refusal is gone.
 //!
-//! There is one metadata watch per kind, and only while a placement waits for that kind. Changes are collected for [`COLLECT`], so a busy kind costs each waiting placement at most one attempt in that time.
+//! There is one metadata watch per kind, and only while a placement waits for that kind. Changes
+//! are collected for [`COLLECT`], so a busy kind costs each waiting placement at most one attempt
+//! in that time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

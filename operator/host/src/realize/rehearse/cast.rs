@@ -38,7 +38,8 @@ pub(super) struct Cast<'a> {
 }
 
 impl<'a> Cast<'a> {
-    /// Builds the objects of a rehearsal. `check` is the owner's Job. The error is the cause of a refusal.
+    /// Builds the objects of a rehearsal. `check` is the owner's Job. The error is the cause of a
+    /// refusal.
     pub(super) async fn of(
         rehearsals: &Rehearsals<'_>,
         key: &'a WorkloadKey,
@@ -130,7 +131,9 @@ async fn limits_of(rehearsals: &Rehearsals<'_>, production: &str) -> Result<Vec<
     Ok(limits)
 }
 
-/// Checks the Job `check` against the admission policies of the namespace `production`, by a dry run there. The rehearsal does not get the labels that select these policies, because such a label may also open a network path to production.
+/// Checks the Job `check` against the admission policies of the namespace `production`, by a dry
+/// run there. The rehearsal does not get the labels that select these policies, because such a
+/// label may also open a network path to production.
 async fn admit_check(
     rehearsals: &Rehearsals<'_>,
     production: &str,

@@ -38,7 +38,8 @@ const PINNED_WITHIN: Duration = Duration::from_mins(1);
 const NOT_ENFORCED: &str = "the cluster has not proven that it enforces NetworkPolicies, so the copy could reach production: install an \
     enforcer, such as Calico, Cilium or kube-router";
 
-/// The end of a rehearsal before its last step: `Failed` means that the copy is faulty, and `Inconclusive` is a refusal.
+/// The end of a rehearsal before its last step: `Failed` means that the copy is faulty, and
+/// `Inconclusive` is a refusal.
 type Stop = Verdict;
 
 #[expect(
@@ -91,7 +92,8 @@ impl Run<'_> {
             .note(self.key, |progress| progress.step = step);
     }
 
-    /// Makes the namespace, and proves its isolation. No Secret of the application and no data enters the namespace before that proof.
+    /// Makes the namespace, and proves its isolation. No Secret of the application and no data
+    /// enters the namespace before that proof.
     async fn prepare(&self) -> Result<Resolver, Stop> {
         let production = self
             .read("", ("", "Namespace"), &self.scene.production)
@@ -340,7 +342,8 @@ impl Run<'_> {
         }
     }
 
-    /// Shows the state of an unready pod of the object `name`, and keeps the last lines of its failed container.
+    /// Shows the state of an unready pod of the object `name`, and keeps the last lines of its
+    /// failed container.
     async fn note_pods(&self, step: &str, name: &str) {
         let pods = self
             .rehearsals

@@ -1,6 +1,8 @@
-//! Keeps the PVCs and Secrets of a deleted workload whose source may have lost the original (docs/adr/0062).
+//! Keeps the PVCs and Secrets of a deleted workload whose source may have lost the original
+//! (docs/adr/0062).
 //!
-//! The expiry time is an annotation on these objects, and this member's clock decides. So no leader can shorten it, and the cluster's administrator can change it.
+//! The expiry time is an annotation on these objects, and this member's clock decides. So no leader
+//! can shorten it, and the cluster's administrator can change it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -30,7 +32,8 @@ use crate::realize::{
 /// How long a copy is kept. A mistake before a weekend or a short holiday is noticed within a week.
 const KEPT_FOR: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// How soon a host notices that its administrator has deleted a kept copy, or has changed its expiry time.
+/// How soon a host notices that its administrator has deleted a kept copy, or has changed its
+/// expiry time.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// Whether `id` is a Secret to keep. The Secret of a mover holds no data of the application.
@@ -51,7 +54,8 @@ fn kept_objects(key: &WorkloadKey, inventory: &Inventory, kept: &Kept) -> Vec<Ob
 }
 
 impl Remover<'_> {
-    /// Removes all objects but the PVCs and Secrets. Returns a status message and the pause until the next check; `None` once nothing is kept any more.
+    /// Removes all objects but the PVCs and Secrets. Returns a status message and the pause until
+    /// the next check; `None` once nothing is kept any more.
     pub(super) async fn keep_copy(
         &self,
         key: &WorkloadKey,
@@ -92,7 +96,8 @@ impl Remover<'_> {
         }))
     }
 
-    /// Finds the PVCs that the workload has created here, or whose owner object it has created. `None` if the workload has no object here.
+    /// Finds the PVCs that the workload has created here, or whose owner object it has created.
+    /// `None` if the workload has no object here.
     async fn find_copy(
         &self,
         key: &WorkloadKey,
@@ -149,7 +154,8 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// The latest expiry time on the copy's PVCs, or on its Secrets if it never had a PVC. `None` if these objects are gone. An object whose expiry time cannot be parsed stays.
+    /// The latest expiry time on the copy's PVCs, or on its Secrets if it never had a PVC. `None`
+    /// if these objects are gone. An object whose expiry time cannot be parsed stays.
     async fn kept_until(
         &self,
         key: &WorkloadKey,
@@ -173,7 +179,8 @@ impl Remover<'_> {
         Ok(latest)
     }
 
-    /// Deletes the kept Secrets once this member may no longer read them: its grant has ended, or this member or their owner has left.
+    /// Deletes the kept Secrets once this member may no longer read them: its grant has ended, or
+    /// this member or their owner has left.
     pub(super) async fn withdraw_secrets(
         &self,
         key: &WorkloadKey,
@@ -203,7 +210,8 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Ends a kept copy after the removal of its workload's objects. With `keep`, or with a retention of their own, PVCs stay for good.
+    /// Ends a kept copy after the removal of its workload's objects. With `keep`, or with a
+    /// retention of their own, PVCs stay for good.
     pub(super) async fn end_copy(&self, kept: &Kept, keep: Keep) -> Result<(), CallError> {
         for name in &kept.claims {
             let id = ObjectId::named(&kept.namespace, ("", CLAIM), name);
@@ -222,7 +230,8 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Removes the expiry annotation from the objects of a kept copy whose workload is placed here again.
+    /// Removes the expiry annotation from the objects of a kept copy whose workload is placed here
+    /// again.
     pub(in crate::realize) async fn resume_copy(&self, key: &WorkloadKey) -> Result<(), CallError> {
         let ids = self.stores.inventories.read(key, |known| {
             Some(kept_objects(key, known, known.kept.as_deref()?))

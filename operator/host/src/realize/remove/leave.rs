@@ -18,7 +18,8 @@ use crate::realize::objects::{inventory::Inventory, marks::workload_of, used::re
 const REPLACED_WITHIN: Duration = Duration::from_mins(5);
 
 impl Remover<'_> {
-    /// Removes the fence and the data driver's additions from each object that stays in the last host.
+    /// Removes the fence and the data driver's additions from each object that stays in the last
+    /// host.
     pub(super) async fn make_plain(
         &self,
         key: &WorkloadKey,
@@ -55,7 +56,8 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// In a source, replaces the fenced pods, which mount the movers' stores. Returns the cause of a wait.
+    /// In a source, replaces the fenced pods, which mount the movers' stores. Returns the cause of
+    /// a wait.
     pub(super) async fn unfence_source(
         &self,
         key: &WorkloadKey,
@@ -68,7 +70,8 @@ impl Remover<'_> {
         self.sources.replace_fenced(key, observed).await
     }
 
-    /// Returns the cause of a wait while a pod that stays still needs passes for its fence. The passes end when the removal is confirmed.
+    /// Returns the cause of a wait while a pod that stays still needs passes for its fence. The
+    /// passes end when the removal is confirmed.
     pub(super) async fn await_fences(
         &self,
         key: &WorkloadKey,

@@ -1,6 +1,10 @@
-//! Stops `Single` workloads once this member's lease and their permits are over, because another member may start them then. Also stops workloads with `failover.onDisconnect: Stop`.
+//! Stops `Single` workloads once this member's lease and their permits are over, because another
+//! member may start them then. Also stops workloads with `failover.onDisconnect: Stop`.
 //!
-//! The [`Stopper`] needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So nothing that is wrong with a workload, and no earlier call of a round, blocks it, and a process that was started inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
+//! The [`Stopper`] needs the inventories and this cluster's API server, and nothing else: no slice,
+//! no specification, no round. So nothing that is wrong with a workload, and no earlier call of a
+//! round, blocks it, and a process that was started inside a partition stops the objects that an
+//! earlier process left running. An object that runs again is stopped again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,10 +42,13 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// The timeout for stopping one object, so that all objects are checked again soon.
 const STOPS_WITHIN: Duration = Duration::from_secs(3);
 
-/// The number of objects that are stopped concurrently: enough to hide the latency of an API server.
+/// The number of objects that are stopped concurrently: enough to hide the latency of an API
+/// server.
 const AT_ONCE: usize = 64;
 
-/// How long a new process whose lease expired long ago may try to attach to a voter before it closes the hold of a source. That source has run without an operator, so it was not replaced if a follower reached it.
+/// How long a new process whose lease expired long ago may try to attach to a voter before it
+/// closes the hold of a source. That source has run without an operator, so it was not replaced if
+/// a follower reached it.
 const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Stopper<'a> {
@@ -60,7 +67,8 @@ pub(crate) struct Stopped {
 }
 
 impl Stopper<'_> {
-    /// Keeps the workloads that stop with the lease stopped while this member's lease is over. Runs until the future is dropped.
+    /// Keeps the workloads that stop with the lease stopped while this member's lease is over. Runs
+    /// until the future is dropped.
     pub(crate) async fn keep_stopped(&self) {
         // The objects that were stopped since the lease ended, and have not been seen to run since.
         let mut stopped = BTreeSet::new();
@@ -156,7 +164,9 @@ impl Stopper<'_> {
         }
     }
 
-    /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start, must not keep it stopped. If a call here fails, the round starts the workload.
+    /// Starts a workload again that has kept its placement. A fault that did not keep it from
+    /// running, such as a mover that cannot start, must not keep it stopped. If a call here fails,
+    /// the round starts the workload.
     pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
         let ledger = self.stores.ledger;
         let Some(stopped) = ledger
@@ -255,7 +265,8 @@ impl Stopper<'_> {
         running
     }
 
-    /// Whether the workload's fences keep its pods frozen, so that the pods can resume when the lease returns.
+    /// Whether the workload's fences keep its pods frozen, so that the pods can resume when the
+    /// lease returns.
     fn is_frozen(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
         inventory
             .permit
@@ -282,8 +293,8 @@ impl Stopper<'_> {
     }
 }
 
-/// Whether each pod has the object's template, and that template has a fence that stops all its containers. A pod of an earlier
-/// template may have no fence.
+/// Whether each pod has the object's template, and that template has a fence that stops all its
+/// containers. A pod of an earlier template may have no fence.
 fn has_only_current_pods(live: &Value) -> bool {
     let status = &live["status"];
     status["observedGeneration"] == live["metadata"]["generation"]

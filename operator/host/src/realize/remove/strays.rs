@@ -1,6 +1,10 @@
-//! A stray is a workload that runs here by a decision that the ledger lacks. That happens if the ledger continued without a majority of its voters (docs/adr/0026), or if another operator of this member has confirmed the removal.
+//! A stray is a workload that runs here by a decision that the ledger lacks. That happens if the
+//! ledger continued without a majority of its voters (docs/adr/0026), or if another operator of
+//! this member has confirmed the removal.
 //!
-//! A stray has neither a placement nor a removal, and a host deletes nothing without a removal. So the host asks the ledger. If the ledger knows the workload, it answers with a removal. A workload that the ledger does not know stays.
+//! A stray has neither a placement nor a removal, and a host deletes nothing without a removal. So
+//! the host asks the ledger. If the ledger knows the workload, it answers with a removal. A
+//! workload that the ledger does not know stays.
 
 use std::time::Duration;
 
@@ -10,7 +14,8 @@ use tracing::warn;
 
 use crate::realize::{ledger::Ledger, objects::inventories::Inventories};
 
-/// The delay before a host first asks about strays: by then a lost workload has been placed anew, perhaps here.
+/// The delay before a host first asks about strays: by then a lost workload has been placed anew,
+/// perhaps here.
 const FIRST: Duration = Duration::from_mins(1);
 
 /// The longest pause between two questions. Each question adds one ledger entry per stray.

@@ -1,4 +1,5 @@
-//! Removes objects from this cluster, in the reverse order of their waves. Each wave must be gone before the next wave is deleted.
+//! Removes objects from this cluster, in the reverse order of their waves. Each wave must be gone
+//! before the next wave is deleted.
 //!
 //! An object stays if Hanse did not make it, if others still use it, or if the removal keeps it.
 
@@ -51,7 +52,8 @@ enum Fate {
 pub(crate) struct Terms {
     pub(crate) departure: Departure,
     pub keep: Keep,
-    /// The objects that another workload of the same owner and namespace wants here. That workload gets them unchanged.
+    /// The objects that another workload of the same owner and namespace wants here. That workload
+    /// gets them unchanged.
     pub(crate) heirs: BTreeMap<ManifestId, WorkloadKey>,
     /// Whether another copy of the workload starts elsewhere, so that no pod may keep running here.
     pub(crate) moves: bool,
@@ -67,7 +69,8 @@ pub(crate) async fn remove(
 ) -> Result<Removed, CallError> {
     let mut waves: BTreeMap<u8, Vec<(ObjectId, Entry)>> = BTreeMap::new();
     for (id, entry) in inventory.objects.iter().filter(|(id, _)| ids.contains(id)) {
-        // Movers are deleted first: an owner of PVCs is gone only after its PVCs, which wait for the movers that mount them.
+        // Movers are deleted first: an owner of PVCs is gone only after its PVCs, which wait for
+        // the movers that mount them.
         let is_mover = id.is("apps", "Deployment") && is_added_by_driver(&id.name, key);
         let wave = waves
             .entry(if is_mover { u8::MAX } else { entry.wave })
@@ -104,7 +107,8 @@ async fn remove_one(
     is_guest: bool,
 ) -> Result<Fate, CallError> {
     let keep = match terms.keep {
-        // An orphaned application needs no mover, and no guard against Helm. The store keeps its older copies.
+        // An orphaned application needs no mover, and no guard against Helm. The store keeps its
+        // older copies.
         Keep::Everything if is_added_by_driver(&id.name, key) || id.name == guard_name(key) => {
             Keep::Volumes
         }
@@ -124,7 +128,8 @@ async fn remove_one(
         }
         objects.unfence(id, version, &object).await?;
     }
-    // A running object that Hanse made is recreated for the other workload, because its own workload is about to start elsewhere.
+    // A running object that Hanse made is recreated for the other workload, because its own
+    // workload is about to start elsewhere.
     let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
     if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
         objects.hand_over(id, version, heir, entry.made).await?;
@@ -147,7 +152,8 @@ async fn remove_one(
     }
     // The marks stay: if the workload comes back, it finds its data.
     if let Some(why) = retention(&object, terms.departure) {
-        // The end of a lease will no longer stop this object, and its workload keeps running, so the object is stopped now.
+        // The end of a lease will no longer stop this object, and its workload keeps running, so
+        // the object is stopped now.
         if entry.stop.is_some()
             && terms.departure != Departure::Deleted
             && let Some(pending) = ends(objects, id, entry, &object).await?
@@ -191,7 +197,8 @@ fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
     entry.stop.or_else(said)
 }
 
-/// Stops an object that stays although another copy of its workload starts. Returns why the object is not stopped yet; `None` once none of its pods runs.
+/// Stops an object that stays although another copy of its workload starts. Returns why the object
+/// is not stopped yet; `None` once none of its pods runs.
 pub(crate) async fn ends(
     objects: &Objects,
     id: &ObjectId,

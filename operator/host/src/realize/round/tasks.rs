@@ -25,7 +25,8 @@ pub(super) fn of(verified: &Verified<'_>) -> Vec<(ObjectId, Digest)> {
         .collect()
 }
 
-/// Returns the commands that report the `tasks` which have completed or failed for good, and whose end the ledger does not know yet.
+/// Returns the commands that report the `tasks` which have completed or failed for good, and whose
+/// end the ledger does not know yet.
 pub(super) fn newly_ended(
     live: &Live,
     key: &WorkloadKey,

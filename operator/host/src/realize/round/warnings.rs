@@ -15,7 +15,8 @@ pub(super) fn of(verified: &Verified<'_>, slice: &Slice, host: &MemberName) -> V
     warnings
 }
 
-/// A warning if the workload has another namespace here, and an object has a Service address with the original namespace.
+/// A warning if the workload has another namespace here, and an object has a Service address with
+/// the original namespace.
 fn stale_addresses(verified: &Verified<'_>) -> Option<String> {
     let (old, new) = (
         verified.key().namespace.as_str(),

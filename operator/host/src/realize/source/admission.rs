@@ -1,4 +1,5 @@
-//! The decisions of the admission webhook. The webhook reads only the API server, so a standby operator makes the same decisions.
+//! The decisions of the admission webhook. The webhook reads only the API server, so a standby
+//! operator makes the same decisions.
 
 use hanse_core::{
     data::admitted_database_within,
@@ -17,7 +18,8 @@ use crate::realize::objects::{
     limits,
 };
 
-/// The object of an `AdmissionRequest` with the additions of the source that it belongs to; `None` for any other object.
+/// The object of an `AdmissionRequest` with the additions of the source that it belongs to; `None`
+/// for any other object.
 ///
 /// `own_namespace` is the namespace of the operator, and `now` is in seconds since 1970.
 pub async fn with_additions(
@@ -60,7 +62,8 @@ pub async fn with_additions(
 
 /// Each source with a hold in `namespace`, and whether that hold requires fences.
 ///
-/// A hold only names its workload. The additions come from that workload's inventory in `own_namespace`, which no tenant can write.
+/// A hold only names its workload. The additions come from that workload's inventory in
+/// `own_namespace`, which no tenant can write.
 async fn sources_in(
     client: &Client,
     (owner, own_namespace): (&OwnerName, &str),

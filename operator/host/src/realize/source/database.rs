@@ -1,4 +1,5 @@
-//! Gives the `Cluster` of a source its role. The host only asks, and the webhook changes the object.
+//! Gives the `Cluster` of a source its role. The host only asks, and the webhook changes the
+//! object.
 
 use hanse_core::{
     data::{DATABASE_LABEL, DatabaseSetup},
@@ -33,7 +34,8 @@ impl Sources<'_> {
         Ok(found.map(|cluster| json!(cluster)))
     }
 
-    /// Makes the webhook renew the additions. The first additions restart the instances, so they wait until the source `has_fences`.
+    /// Makes the webhook renew the additions. The first additions restart the instances, so they
+    /// wait until the source `has_fences`.
     pub(super) async fn set_up_database(
         &self,
         key: &WorkloadKey,
@@ -49,7 +51,8 @@ impl Sources<'_> {
         if DatabaseSetup::of(&cluster).map_or(!has_fences, |setup| setup == *wanted) {
             return Ok(());
         }
-        // A round stores the inventory only for a new placement, and the orders may change within a placement.
+        // A round stores the inventory only for a new placement, and the orders may change within a
+        // placement.
         if let Some(inventory) = self.stores.inventories.get(key) {
             self.stores.inventories.store(key, inventory).await?;
         }
@@ -57,7 +60,8 @@ impl Sources<'_> {
         self.stores.objects.merge(id, "v1", &request).await
     }
 
-    /// Releases a former source's `Cluster` from the webhook, which would otherwise renew the last role of that `Cluster`.
+    /// Releases a former source's `Cluster` from the webhook, which would otherwise renew the last
+    /// role of that `Cluster`.
     pub(super) async fn release_database(&self, observed: &Observed) -> Result<(), CallError> {
         let Some((id, _)) = &observed.database else {
             return Ok(());
@@ -93,7 +97,8 @@ impl Sources<'_> {
         }))
     }
 
-    /// Removes Hanse's additions from a primary's `Cluster`. The database of a follower would take writes without them.
+    /// Removes Hanse's additions from a primary's `Cluster`. The database of a follower would take
+    /// writes without them.
     pub(super) async fn make_database_plain(&self, observed: &Observed) -> Result<(), CallError> {
         let Some((id, setup)) = observed.database.as_ref().filter(|_| observed.runs) else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Ends Hanse's part in a source: the application stays with its tool, and the other members learn whether they still need their copies.
+//! Ends Hanse's part in a source: the application stays with its tool, and the other members learn
+//! whether they still need their copies.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -23,8 +24,8 @@ use super::{Pending, Sources, namespace_id};
 use crate::realize::objects::{id::ObjectId, inventory::Observed, marks::LABELS};
 
 impl Sources<'_> {
-    /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens the hold, because the ledger accepts a
-    /// deletion only while the source has the newest data.
+    /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens
+    /// the hold, because the ledger accepts a deletion only while the source has the newest data.
     pub(in crate::realize) async fn leave(
         &self,
         key: &WorkloadKey,
@@ -88,7 +89,8 @@ impl Sources<'_> {
             .await
     }
 
-    /// Lets the other members delete their copies, if this source has the proof that the original is intact.
+    /// Lets the other members delete their copies, if this source has the proof that the original
+    /// is intact.
     async fn release_copies(
         &self,
         key: &WorkloadKey,
@@ -123,7 +125,8 @@ impl Sources<'_> {
         ))
     }
 
-    /// Whether the source has its namespace, an object with pods, the Secrets of its last capture, and its data.
+    /// Whether the source has its namespace, an object with pods, the Secrets of its last capture,
+    /// and its data.
     async fn is_whole(
         &self,
         key: &WorkloadKey,

@@ -1,4 +1,5 @@
-//! A workload's objects as the tool of its source would deploy them. A take-over and a restore both apply them in that tool's name.
+//! A workload's objects as the tool of its source would deploy them. A take-over and a restore both
+//! apply them in that tool's name.
 
 use hanse_core::{
     source::SHARED_ANNOTATION,
@@ -30,7 +31,8 @@ pub(super) struct Deployed {
     pub(super) object: Value,
     /// Whether the application only refers to the object, and does not deploy it.
     pub(super) is_shared: bool,
-    /// For a Secret that a controller makes: the object that owns it, with that object's `apiVersion`.
+    /// For a Secret that a controller makes: the object that owns it, with that object's
+    /// `apiVersion`.
     maker: Option<(ObjectId, String)>,
 }
 
@@ -44,7 +46,8 @@ pub(super) fn version_of(manifest: &Manifest) -> String {
 }
 
 impl Sources<'_> {
-    /// The workload's objects with this cluster's overrides and class names, and without Hanse's additions.
+    /// The workload's objects with this cluster's overrides and class names, and without Hanse's
+    /// additions.
     pub(super) fn as_deployed(&self, built: &Built<'_>) -> Option<Vec<Deployed>> {
         let (verified, cluster) = (&built.verified, self.stores.cluster);
         let (key, written, namespace) = (
@@ -142,7 +145,8 @@ impl Sources<'_> {
         }
     }
 
-    /// The age of the deployed objects, by which the next capture or restore recognizes an object that has replaced them.
+    /// The age of the deployed objects, by which the next capture or restore recognizes an object
+    /// that has replaced them.
     pub(super) async fn watermark_of(
         &self,
         source: &Source,
@@ -156,7 +160,8 @@ impl Sources<'_> {
         Ok(Box::new(Watermark::new(source, None, &live)))
     }
 
-    /// Makes a custom object the owner of its Secret, because its controller may refuse any other Secret of that name.
+    /// Makes a custom object the owner of its Secret, because its controller may refuse any other
+    /// Secret of that name.
     pub(super) async fn give_to_maker(&self, secret: &Deployed) -> Result<(), CallError> {
         let Some((maker, api_version)) = &secret.maker else {
             return Ok(());

@@ -1,6 +1,9 @@
-//! Gives the pods of a source their fences, and removes the fences again. Both changes replace the pods, one after the other.
+//! Gives the pods of a source their fences, and removes the fences again. Both changes replace the
+//! pods, one after the other.
 //!
-//! The hold requires fences only after a dry run has shown that the webhook adds them and that the cluster admits the result, and after a [`trial`](super::trial). If a pod still does not start with its first fence, the host removes the fences again, unless the ledger relies on them.
+//! The hold requires fences only after a dry run has shown that the webhook adds them and that the
+//! cluster admits the result, and after a [`trial`](super::trial). If a pod still does not start
+//! with its first fence, the host removes the fences again, unless the ledger relies on them.
 
 use std::time::Duration;
 
@@ -26,7 +29,8 @@ use crate::realize::{
 /// How soon a source is checked again while a pod lacks its fence.
 pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);
 
-/// The number of restarts at which a pod fails its trial. The kubelet has restarted a crashing container this often after about half a minute.
+/// The number of restarts at which a pod fails its trial. The kubelet has restarted a crashing
+/// container this often after about half a minute.
 const CRASHES_TO_FAIL: u64 = 3;
 
 const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach the operators' port `webhook.port`, so run \
@@ -93,8 +97,9 @@ async fn test_webhook(holder: &Holder<'_>, fencing: &Fencing) -> Result<Option<S
 }
 
 impl Sources<'_> {
-    /// Makes the hold require fences, or no longer require them. Only a source that runs gets passes, so only `with_trial` starts trial
-    /// pods. Returns why the hold cannot require fences yet.
+    /// Makes the hold require fences, or no longer require them. Only a source that runs gets
+    /// passes, so only `with_trial` starts trial pods. Returns why the hold cannot require fences
+    /// yet.
     pub(super) async fn require_fences(
         &self,
         holder: &Holder<'_>,
@@ -114,7 +119,8 @@ impl Sources<'_> {
             if let Some(obstacle) = test_webhook(holder, fencing).await? {
                 return Ok(Some(obstacle));
             }
-            // Fences that the ledger relies on are required again at once, also if somebody has deleted the hold.
+            // Fences that the ledger relies on are required again at once, also if somebody has
+            // deleted the hold.
             if with_trial
                 && !fencing.is_confirmed
                 && let Some(obstacle) = self.try_fences(holder, &fencing.trial_pods).await?
@@ -173,7 +179,8 @@ impl Sources<'_> {
         )))
     }
 
-    /// Records whether the pods work with their first fences. Returns a message about a fenced pod that is not ready yet.
+    /// Records whether the pods work with their first fences. Returns a message about a fenced pod
+    /// that is not ready yet.
     async fn watch_trial(
         &self,
         key: &WorkloadKey,
@@ -215,7 +222,8 @@ impl Sources<'_> {
         }))
     }
 
-    /// Replaces the fenced pods after a failed trial. Returns a message with the cause; `None` if no trial has failed.
+    /// Replaces the fenced pods after a failed trial. Returns a message with the cause; `None` if
+    /// no trial has failed.
     pub(super) async fn give_up_fences(
         &self,
         holder: &Holder<'_>,
@@ -259,7 +267,8 @@ impl Sources<'_> {
         )))
     }
 
-    /// Replaces the next fenced pod, before the deletion of its workload ends the passes. Returns the cause of a wait.
+    /// Replaces the next fenced pod, before the deletion of its workload ends the passes. Returns
+    /// the cause of a wait.
     pub(in crate::realize) async fn replace_fenced(
         &self,
         key: &WorkloadKey,
@@ -279,7 +288,8 @@ impl Sources<'_> {
         if fenced.is_empty() {
             return Ok(None);
         }
-        // Such a pod has run nothing of the application, and would keep the restart of the others waiting.
+        // Such a pod has run nothing of the application, and would keep the restart of the others
+        // waiting.
         for pod in fenced.iter().filter(|pod| has_not_begun(pod)) {
             holder
                 .objects
@@ -293,7 +303,8 @@ impl Sources<'_> {
         )))
     }
 
-    /// Whether the fences alone keep the application from running, so that its pods may stay until the lease returns.
+    /// Whether the fences alone keep the application from running, so that its pods may stay until
+    /// the lease returns.
     pub(in crate::realize) async fn has_only_fenced_pods(
         &self,
         key: &WorkloadKey,
@@ -308,7 +319,8 @@ impl Sources<'_> {
     }
 }
 
-/// Evicts one of the `outdated` pods, unless another of the application's `pods` is starting or terminating. Returns a status message.
+/// Evicts one of the `outdated` pods, unless another of the application's `pods` is starting or
+/// terminating. Returns a status message.
 async fn evict_next(
     holder: &Holder<'_>,
     pods: &[Value],
@@ -321,7 +333,8 @@ async fn evict_next(
     if let Some(pod) = pods.iter().find(is_changing) {
         return Ok(format!("the restart waits for pod '{}'", name_of(pod)));
     }
-    // An unready pod goes first, because it may use up the disruption budget of the others. A `StatefulSet` also begins with its last pod.
+    // An unready pod goes first, because it may use up the disruption budget of the others. A
+    // `StatefulSet` also begins with its last pod.
     let mut candidates: Vec<_> = outdated
         .iter()
         .filter(|pod| is_replaced(pod))
@@ -371,7 +384,8 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-/// Whether no container of the application has started in the pod, because it waits for a node, its fence or its guard.
+/// Whether no container of the application has started in the pod, because it waits for a node, its
+/// fence or its guard.
 fn has_not_begun(pod: &Value) -> bool {
     let statuses = pod["status"]["initContainerStatuses"].as_array();
     let has_started = |container: &Value| {
@@ -385,7 +399,8 @@ fn name_of_container(container: &Value) -> &str {
     container["name"].as_str().unwrap_or_default()
 }
 
-/// Whether a container keeps crashing, or the fence has had no pass in the minute of its startup probe, or its image cannot be pulled.
+/// Whether a container keeps crashing, or the fence has had no pass in the minute of its startup
+/// probe, or its image cannot be pulled.
 fn fails_to_start(pod: &Value) -> bool {
     let statuses = |field: &str| pod["status"][field].as_array().into_iter().flatten();
     let keeps_crashing =

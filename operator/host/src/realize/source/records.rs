@@ -1,6 +1,8 @@
-//! Copies Helm's release records (its release Secrets) from the source into the owner's other hosts, where Helm does not see them until a takeover.
+//! Copies Helm's release records (its release Secrets) from the source into the owner's other
+//! hosts, where Helm does not see them until a takeover.
 //!
-//! A record has the chart and all its values, so it stays out of the ledger and of other owners' clusters.
+//! A record has the chart and all its values, so it stays out of the ledger and of other owners'
+//! clusters.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -34,12 +36,14 @@ const MAX_RECORDS: usize = 10;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// How often the records are copied in any case, because nothing else shows an upgrade that changes no object.
+/// How often the records are copied in any case, because nothing else shows an upgrade that changes
+/// no object.
 const COPY_EVERY: Duration = Duration::from_mins(1);
 
 const COPY_AGAIN: Duration = Duration::from_secs(10);
 
-/// The workload's generation, and whether an upgrade is under way. A new version, or the end of an upgrade, means a new record.
+/// The workload's generation, and whether an upgrade is under way. A new version, or the end of an
+/// upgrade, means a new record.
 type Sign = (Generation, bool);
 
 fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
@@ -76,7 +80,8 @@ impl Sources<'_> {
         Ok(listed.into_iter().map(|record| record.metadata).collect())
     }
 
-    /// Shows the records to Helm, or hides them. A record that Helm uses has no owner, so that it outlasts the workload.
+    /// Shows the records to Helm, or hides them. A record that Helm uses has no owner, so that it
+    /// outlasts the workload.
     pub(super) async fn relabel_records(
         &self,
         key: &WorkloadKey,
@@ -138,7 +143,8 @@ impl Sources<'_> {
         ))
     }
 
-    /// Copies the records of each Helm release whose source is another member. Runs until the future is dropped.
+    /// Copies the records of each Helm release whose source is another member. Runs until the
+    /// future is dropped.
     pub(in crate::realize) async fn copy_records(&self) {
         let (mut slices, mut due) = (
             self.stores.uplink.slice(),
@@ -182,7 +188,8 @@ impl Sources<'_> {
         }
     }
 
-    /// The source of a Helm release of this owner, if that source is another member that can answer.
+    /// The source of a Helm release of this owner, if that source is another member that can
+    /// answer.
     fn followed_source<'s>(
         &self,
         slice: &'s Slice,
@@ -285,7 +292,8 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Sends a query to the source. Helm would deploy a forged record with its user's rights, so most voters have to certify the source's key.
+    /// Sends a query to the source. Helm would deploy a forged record with its user's rights, so
+    /// most voters have to certify the source's key.
     async fn ask_source(
         &self,
         slice: &Slice,

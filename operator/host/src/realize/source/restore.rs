@@ -1,6 +1,8 @@
 //! Recreates the missing objects of a source from the last capture, once its owner asks for that.
 //!
-//! An object that exists is written only if it has replaced the captured object or is older than the captured object. So a restore undoes no upgrade. Without a watermark, a Secret with other values counts as replaced.
+//! An object that exists is written only if it has replaced the captured object or is older than
+//! the captured object. So a restore undoes no upgrade. Without a watermark, a Secret with other
+//! values counts as replaced.
 
 use hanse_core::{
     command::Command,
@@ -78,7 +80,8 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Applies the missing and outdated objects, and confirms the restore to the ledger. Returns the cause of a wait.
+    /// Applies the missing and outdated objects, and confirms the restore to the ledger. Returns
+    /// the cause of a wait.
     pub(super) async fn restore(
         &self,
         key: &WorkloadKey,
@@ -112,7 +115,8 @@ impl Sources<'_> {
         for deployed in written {
             self.give_to_maker(deployed).await?;
         }
-        // The pods have started with the passwords of a new install, which do not match the restored data.
+        // The pods have started with the passwords of a new install, which do not match the
+        // restored data.
         if let Some(holder) = self.holder(key, observed).filter(|_| has_other_secrets) {
             for pod in holder.pods().await?.iter().filter(|pod| is_replaced(pod)) {
                 stores
@@ -135,7 +139,8 @@ impl Sources<'_> {
         Ok(wait)
     }
 
-    /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token of a `ServiceAccount`.
+    /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token
+    /// of a `ServiceAccount`.
     async fn is_confined(&self, key: &WorkloadKey, deployed: &Deployed) -> Result<bool, CallError> {
         let (kind, object) = (deployed.id.group_kind(), &deployed.object);
         Ok(self
@@ -149,7 +154,8 @@ impl Sources<'_> {
     }
 }
 
-/// Whether a restore may overwrite `found`. A PVC gets its data from its mover. An object outside the release belongs to its cluster, or to another workload.
+/// Whether a restore may overwrite `found`. A PVC gets its data from its mover. An object outside
+/// the release belongs to its cluster, or to another workload.
 fn may_overwrite(
     key: &WorkloadKey,
     restore: &Restore,

@@ -1,6 +1,8 @@
-//! Moves the source. The new source hands the objects that Hanse has applied over to Helm, and the former source takes Helm's objects back.
+//! Moves the source. The new source hands the objects that Hanse has applied over to Helm, and the
+//! former source takes Helm's objects back.
 //!
-//! Either way the pods restart once, because their fences move between their templates and the webhook.
+//! Either way the pods restart once, because their fences move between their templates and the
+//! webhook.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -67,7 +69,8 @@ fn claim_templates(object: &Value) -> Vec<&Value> {
         .collect()
 }
 
-/// Returns the `managedFields` of `object`, with the fields of the deploying tools transferred to Hanse. Hanse's next apply then removes the fields that its manifest lacks.
+/// Returns the `managedFields` of `object`, with the fields of the deploying tools transferred to
+/// Hanse. Hanse's next apply then removes the fields that its manifest lacks.
 fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str) -> Vec<Value> {
     let (mut fields, mut entries) = (json!({}), Vec::new());
     if id.group_kind().is_database() {
@@ -91,7 +94,8 @@ fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str)
 }
 
 impl Sources<'_> {
-    /// The remaining work of a takeover by this member; `None` if the ledger has the confirmation of the takeover.
+    /// The remaining work of a takeover by this member; `None` if the ledger has the confirmation
+    /// of the takeover.
     pub(super) fn due_handover(&self, built: &Built<'_>) -> Option<Handover> {
         let verified = &built.verified;
         let (key, written, namespace) = (
@@ -117,7 +121,8 @@ impl Sources<'_> {
         Some(Handover { source, objects })
     }
 
-    /// Returns the reason why this cluster cannot be a source yet, if any. Meanwhile the cluster stays an ordinary host, so that a takeover stops no application.
+    /// Returns the reason why this cluster cannot be a source yet, if any. Meanwhile the cluster
+    /// stays an ordinary host, so that a takeover stops no application.
     pub(super) async fn can_take_over(
         &self,
         key: &WorkloadKey,
@@ -132,7 +137,8 @@ impl Sources<'_> {
         }
     }
 
-    /// Hands the objects over to the source's tool. Call this once the hold is in place and the webhook adds the fences.
+    /// Hands the objects over to the source's tool. Call this once the hold is in place and the
+    /// webhook adds the fences.
     pub(super) async fn hand_over(
         &self,
         key: &WorkloadKey,
@@ -188,7 +194,8 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Gives up Hanse's ownership of the fields that it has patched, such as the replicas after a lease's end.
+    /// Gives up Hanse's ownership of the fields that it has patched, such as the replicas after a
+    /// lease's end.
     async fn drop_changed_fields(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
         let Some(found) = self.stores.objects.get(id, version).await? else {
             return Ok(());
@@ -209,7 +216,10 @@ impl Sources<'_> {
             .await
     }
 
-    /// Deletes a `StatefulSet` whose PVC templates differ from `wanted`. A follower's `StatefulSet` has one more template, and templates are immutable. The recreated `StatefulSet` adopts the pods and PVCs. The deletion orphans them, because any other deletion would also delete the PVCs that the old object still owns.
+    /// Deletes a `StatefulSet` whose PVC templates differ from `wanted`. A follower's `StatefulSet`
+    /// has one more template, and templates are immutable. The recreated `StatefulSet` adopts the
+    /// pods and PVCs. The deletion orphans them, because any other deletion would also delete the
+    /// PVCs that the old object still owns.
     async fn replace_if_templates_differ(
         &self,
         id: &ObjectId,
@@ -230,7 +240,8 @@ impl Sources<'_> {
         }
         let gone = async {
             while let Some(found) = objects.get(id, version).await? {
-                // With `whenDeleted: Delete`, its controller may own the PVCs again after the garbage collector has released them.
+                // With `whenDeleted: Delete`, its controller may own the PVCs again after the
+                // garbage collector has released them.
                 if found.metadata.deletion_timestamp.is_none()
                     && claims::retain(objects, id, version, &found).await?
                 {
@@ -246,7 +257,8 @@ impl Sources<'_> {
             .map_err(|_| CallError::Unavailable(format!("{id} is still being deleted")))?
     }
 
-    /// Deletes each pod of a `StatefulSet` that lacks the PVC of a template. The controller would try to add that PVC forever, and would neither scale nor roll.
+    /// Deletes each pod of a `StatefulSet` that lacks the PVC of a template. The controller would
+    /// try to add that PVC forever, and would neither scale nor roll.
     async fn restart_pods_without_claims(
         &self,
         key: &WorkloadKey,
@@ -274,7 +286,8 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Turns the objects of a former source into the objects of an ordinary host. Returns the cause of a wait.
+    /// Turns the objects of a former source into the objects of an ordinary host. Returns the cause
+    /// of a wait.
     pub(super) async fn take_back(
         &self,
         built: &Built<'_>,
@@ -310,7 +323,8 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Adds Hanse's marks to an object of a former source, and transfers the fields of the deploying tools to Hanse. Returns whether the object belongs to the workload.
+    /// Adds Hanse's marks to an object of a former source, and transfers the fields of the
+    /// deploying tools to Hanse. Returns whether the object belongs to the workload.
     async fn adopt(
         &self,
         key: &WorkloadKey,
@@ -343,7 +357,9 @@ impl Sources<'_> {
         Ok(true)
     }
 
-    /// For a removal in a former source: adds the objects of its outdated release to `inventory`, except the PVCs. Returns whether this member is a former source, whose hold then stays closed until these objects are gone.
+    /// For a removal in a former source: adds the objects of its outdated release to `inventory`,
+    /// except the PVCs. Returns whether this member is a former source, whose hold then stays
+    /// closed until these objects are gone.
     pub(in crate::realize) async fn take_back_to_remove(
         &self,
         key: &WorkloadKey,
@@ -367,7 +383,8 @@ impl Sources<'_> {
         {
             return Ok(false);
         }
-        // A leader could show an earlier version, from the time before this member became the source.
+        // A leader could show an earlier version, from the time before this member became the
+        // source.
         let current = Statement::Current {
             workload: key.clone(),
             signature: owned.proof.signature,
@@ -394,7 +411,8 @@ impl Sources<'_> {
         Ok(true)
     }
 
-    /// The inventory's entries for the objects that were removed from the release since this member was the source, so that they are pruned.
+    /// The inventory's entries for the objects that were removed from the release since this member
+    /// was the source, so that they are pruned.
     pub(super) fn left_objects(built: &Built<'_>, observed: &Observed) -> Vec<(ObjectId, Entry)> {
         let manifests = &built.verified.spec().manifests;
         let left = observed.objects.iter().filter(|(id, _)| {
@@ -424,7 +442,8 @@ impl Sources<'_> {
     }
 }
 
-/// The objects of a former source's release, and of the workload's present version, each with its API version.
+/// The objects of a former source's release, and of the workload's present version, each with its
+/// API version.
 fn objects_of(spec: &WorkloadSpec, observed: &Observed) -> BTreeMap<ObjectId, String> {
     let manifests = spec.manifests.iter();
     let present = manifests.map(|manifest| {
@@ -446,7 +465,8 @@ fn entry_of(id: &ObjectId, version: &str) -> Entry {
     }
 }
 
-/// Whether the source's tool has deployed `found`. Any other object that the application refers to belongs to its cluster.
+/// Whether the source's tool has deployed `found`. Any other object that the application refers to
+/// belongs to its cluster.
 fn is_of(source: &Source, found: &DynamicObject) -> bool {
     source.selects(&json!(found))
         && source

@@ -1,7 +1,9 @@
-//! Proves that a fence gets its pass, before the hold requires fences and before any pod of the application restarts.
+//! Proves that a fence gets its pass, before the hold requires fences and before any pod of the
+//! application restarts.
 //!
-//! Each object with pods gets a trial pod with the labels, the annotations and the network settings of its pods. So a `NetworkPolicy`, a
-//! mesh or a resolver that would keep the application in `Init` stops only that trial pod.
+//! Each object with pods gets a trial pod with the labels, the annotations and the network settings
+//! of its pods. So a `NetworkPolicy`, a mesh or a resolver that would keep the application in
+//! `Init` stops only that trial pod.
 
 use std::time::Duration;
 
@@ -14,10 +16,12 @@ use serde_json::{Value, json};
 use super::{Pending, Sources, fences::name_of};
 use crate::realize::objects::{Actor, PodAction, Write, hold::Holder, id::ObjectId};
 
-/// The timeout of a trial pod. A fence gets its pass within seconds, and the movers have pulled its image to some nodes. A new node takes longer.
+/// The timeout of a trial pod. A fence gets its pass within seconds, and the movers have pulled its
+/// image to some nodes. A new node takes longer.
 const PASSES_WITHIN: Duration = Duration::from_mins(1);
 
-/// The pause after a failed trial. A trial pod that stayed would confuse the application's disruption budget.
+/// The pause after a failed trial. A trial pod that stayed would confuse the application's
+/// disruption budget.
 const TRY_AGAIN: Duration = Duration::from_mins(2);
 
 /// The pause after a node has rejected a trial pod.
@@ -40,7 +44,8 @@ fn has_passed(pod: &Value) -> bool {
         })
 }
 
-/// Why a kubelet has rejected the pod, for example because its node is full. Only then does the pod itself have a reason.
+/// Why a kubelet has rejected the pod, for example because its node is full. Only then does the pod
+/// itself have a reason.
 fn rejection(pod: &Value) -> Option<String> {
     let status = &pod["status"];
     let reason = status["reason"]
@@ -61,7 +66,8 @@ fn age_in_seconds(pod: &Value, now: i64) -> i64 {
         .map_or(0, |time| now - time.as_second())
 }
 
-/// The node of a running pod of the same template. The scheduler would keep the trial pod away from all pods with an anti-affinity.
+/// The node of a running pod of the same template. The scheduler would keep the trial pod away from
+/// all pods with an anti-affinity.
 fn node_for<'a>(trial: &Value, running: &'a [Value]) -> Option<&'a str> {
     let labels = trial["metadata"]["labels"].as_object()?;
     let is_alike = |pod: &&Value| {

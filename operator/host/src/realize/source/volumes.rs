@@ -1,4 +1,5 @@
-//! Tracks the PVCs of a source: notices a deleted PVC, lets its deletion finish, and never recreates it unless asked.
+//! Tracks the PVCs of a source: notices a deleted PVC, lets its deletion finish, and never
+//! recreates it unless asked.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,8 @@ pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims
     before.after(&copied, live, !placement.prepared, placement.orders.adopt)
 }
 
-/// Removes the PVCs that must not be created from `built`. In a running source, each `StatefulSet` creates its own PVCs. A held source creates only the PVCs that it has never had.
+/// Removes the PVCs that must not be created from `built`. In a running source, each `StatefulSet`
+/// creates its own PVCs. A held source creates only the PVCs that it has never had.
 pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, live: &Claims) {
     let unwanted = built.objects.extract_if(.., |claim| {
         let name = &claim.id.name;
@@ -45,7 +47,8 @@ pub(super) fn loss(built: &Built<'_>, observed: &Observed, live: &Claims) -> Opt
     lost_claim(built, observed, live).or_else(|| emptied_set(built, observed, live))
 }
 
-/// Returns the cause of a wait for a `StatefulSet` without replicas. It keeps the mover of its first ordinal, although its retention policy may have deleted that ordinal's PVCs.
+/// Returns the cause of a wait for a `StatefulSet` without replicas. It keeps the mover of its
+/// first ordinal, although its retention policy may have deleted that ordinal's PVCs.
 fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
     let mut gone = observed
         .claims
@@ -110,7 +113,8 @@ impl Sources<'_> {
         Ok(live)
     }
 
-    /// Lets the movers start with an empty PVC that a `StatefulSet` has created after its retention policy had deleted the former PVC.
+    /// Lets the movers start with an empty PVC that a `StatefulSet` has created after its retention
+    /// policy had deleted the former PVC.
     pub(super) async fn adopt_new_claims(&self, key: &WorkloadKey, observed: &Observed) {
         let (ledger, member) = (self.stores.ledger, &self.stores.cluster.member);
         let epoch = ledger
@@ -139,7 +143,9 @@ impl Sources<'_> {
         }
     }
 
-    /// Stops each mover that is the last user of a deleted PVC, or that follows while the hold is not proven to work. A deleted PVC is still copied while the application uses it, and for a handover. Returns the `cause` of the round's wait.
+    /// Stops each mover that is the last user of a deleted PVC, or that follows while the hold is
+    /// not proven to work. A deleted PVC is still copied while the application uses it, and for a
+    /// handover. Returns the `cause` of the round's wait.
     pub(super) async fn stop_harmful_movers(
         &self,
         built: &mut Built<'_>,

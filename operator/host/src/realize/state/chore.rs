@@ -1,4 +1,5 @@
-//! Chores: the work for `spec.data` that depends on the objects of a running workload, and so is not part of its rounds.
+//! Chores: the work for `spec.data` that depends on the objects of a running workload, and so is
+//! not part of its rounds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -60,9 +61,11 @@ pub(crate) struct Mover {
     pub(crate) address: IpAddr,
     /// The name and the uid of its pod.
     pub(crate) pod: Value,
-    /// The numbers of the mover's snapshot orders that may have objects; `None` until the objects of earlier orders are deleted.
+    /// The numbers of the mover's snapshot orders that may have objects; `None` until the objects
+    /// of earlier orders are deleted.
     pub(crate) orders: Option<BTreeSet<u32>>,
-    /// The last order that got a pod to read its snapshot. Its snapshot stays, because most storage takes the next snapshot as a difference.
+    /// The last order that got a pod to read its snapshot. Its snapshot stays, because most storage
+    /// takes the next snapshot as a difference.
     pub(crate) base: Option<u32>,
     /// For how long the storage has uploaded the snapshots of each order.
     pub(crate) uploads: BTreeMap<u32, Duration>,
@@ -128,7 +131,8 @@ impl Workloads {
         })
     }
 
-    /// Passes the progress of the workload's chore to `visit`. Returns `None` if the workload has no chore.
+    /// Passes the progress of the workload's chore to `visit`. Returns `None` if the workload has
+    /// no chore.
     pub(crate) fn with_chore<T>(
         &self,
         key: &WorkloadKey,

@@ -16,37 +16,47 @@ use tokio::time::Instant;
 use self::{pace::Pace, start::Start};
 use crate::realize::build::verify::Verified;
 
-/// The poll interval. It is shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
+/// The poll interval. It is shorter than the time after which `PostgreSQL` forgets the last message
+/// of a lost primary.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// The poll interval during a handover or a promotion, in which the application takes no writes.
 pub(crate) const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
 
-/// The longest pause after a slow poll: half of the smallest `maxLoss`. Up to this limit, a pod gets as much time for its own work as its answer took.
+/// The longest pause after a slow poll: half of the smallest `maxLoss`. Up to this limit, a pod
+/// gets as much time for its own work as its answer took.
 const MAX_REST: Duration = Duration::from_secs(5);
 
 /// A copy that only got newer is reported this often: each report rewrites a status.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 
-/// The number of consecutive failed polls after which the failure is reported: a pod may just be restarting.
+/// The number of consecutive failed polls after which the failure is reported: a pod may just be
+/// restarting.
 const FAILURES_TO_REPORT: u32 = 3;
 
-/// A handover waits for the copy that is under way and for a last copy. These two copies and the copy before them may each take `maxLoss`.
+/// A handover waits for the copy that is under way and for a last copy. These two copies and the
+/// copy before them may each take `maxLoss`.
 const HANDOVER_COPIES: u32 = 3;
 
-/// The longest wait for the proof of a database's role. Missing metrics must not keep the clients out for good.
+/// The longest wait for the proof of a database's role. Missing metrics must not keep the clients
+/// out for good.
 const PROOF_WITHIN: Duration = Duration::from_secs(30);
 
-/// The time that kube-proxy gets to route the local clients of a database to the gateway, before that database stops.
+/// The time that kube-proxy gets to route the local clients of a database to the gateway, before
+/// that database stops.
 const CALLERS_MOVED_WITHIN: Duration = Duration::from_millis(1_200);
 
-/// The delay before a follower's `Cluster` is edited to fetch the last writes of a handover. Most followers have those writes already, and the edit delays their promotion by a second.
+/// The delay before a follower's `Cluster` is edited to fetch the last writes of a handover. Most
+/// followers have those writes already, and the edit delays their promotion by a second.
 const FETCHES_AFTER: Duration = Duration::from_secs(3);
 
-/// The time after which a follower that lacks the last writes of a stopped database can connect to that database. The other handovers have ended by then.
+/// The time after which a follower that lacks the last writes of a stopped database can connect to
+/// that database. The other handovers have ended by then.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
 
-/// A primary's mover counts as reachable for this long after its last answer, plus the workload's grace period. Even with one poll interval added, that time is shorter than the wait for a lost member, so it delays no failover after a power loss.
+/// A primary's mover counts as reachable for this long after its last answer, plus the workload's
+/// grace period. Even with one poll interval added, that time is shorter than the wait for a lost
+/// member, so it delays no failover after a power loss.
 const REACHED_FOR: Duration = Duration::from_secs(6);
 
 /// The pod to poll, and the rules for its answers.
@@ -103,7 +113,8 @@ pub(crate) struct Watched {
     reported: (CopyReport, Instant),
     /// The answer to the last poll, while the ledger has a synchronous set.
     last_sample: Option<Sample>,
-    /// The log position at which the last two samples prove that the database obeys the orders in `target.quorum`.
+    /// The log position at which the last two samples prove that the database obeys the orders in
+    /// `target.quorum`.
     attestation: Option<LogPosition>,
 }
 
@@ -242,14 +253,16 @@ impl Watched {
         !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
     }
 
-    /// The handover whose last writes this copy may still lack. The leader compares a position in a log with the former primary's.
+    /// The handover whose last writes this copy may still lack. The leader compares a position in a
+    /// log with the former primary's.
     pub(crate) fn awaited_handover(&self) -> Option<Epoch> {
         let has_position = self.target.probe.position.is_some();
         let handover = self.target.handover();
         handover.filter(|_| has_position || self.copy.complete_for != handover)
     }
 
-    /// Returns the pod addresses that the next poll may reuse. The primary instance of a database may change within this cluster, and only that pod can tell whether writes have ended.
+    /// Returns the pod addresses that the next poll may reuse. The primary instance of a database
+    /// may change within this cluster, and only that pod can tell whether writes have ended.
     pub(crate) fn trusted_addresses(&self) -> Vec<IpAddr> {
         let are_trusted = match self.target.role {
             Role::Follower { .. } => true,
@@ -263,7 +276,8 @@ impl Watched {
         }
     }
 
-    /// The timeline of the demotion token that would prove the end of a source's writes, until that end is known.
+    /// The timeline of the demotion token that would prove the end of a source's writes, until that
+    /// end is known.
     pub(crate) fn awaited_token(&self) -> Option<u64> {
         self.written_timeline
             .filter(|_| self.target.role == Role::Source && !self.refuses_writes)
@@ -372,7 +386,8 @@ impl Watched {
         } else if sample.is_writable == Some(true) {
             self.written_timeline = Some(sample.timeline);
         }
-        // Some `Live` copies of a busy application are incomplete. The last complete copy protects the application while that copy is recent.
+        // Some `Live` copies of a busy application are incomplete. The last complete copy protects
+        // the application while that copy is recent.
         let is_bridged = sample.is_busy
             && self.target.consistency == Consistency::Live
             && sample.age.is_some_and(|age| age <= self.target.max_loss);
@@ -382,7 +397,9 @@ impl Watched {
         if has_gauges {
             self.copy.position = sample.position;
         }
-        // Waiting commits use up the connections, until the metrics query gets no connection, so an answer without gauges keeps the flag. An unready database may be down instead, and must not keep it: a primary whose commits wait may replace the data of its followers.
+        // Waiting commits use up the connections, until the metrics query gets no connection, so an
+        // answer without gauges keeps the flag. An unready database may be down instead, and must
+        // not keep it: a primary whose commits wait may replace the data of its followers.
         if has_gauges || !self.is_ready {
             self.copy.commits_wait = sample.log.commits_wait;
         }
@@ -397,7 +414,8 @@ impl Watched {
         self.copy.log_start = sample.log.start;
         self.copy.older = sample.older;
         if matches!(self.target.role, Role::Follower { .. }) && sample.age.is_some() {
-            // A database counts the received bytes by its log position. A mover has no position, and counts transferred bytes.
+            // A database counts the received bytes by its log position. A mover has no position,
+            // and counts transferred bytes.
             self.pace
                 .note(began, sample.position.saturating_add(sample.transferred));
             self.copy.bytes_per_day = self.pace.bytes_per_day();
@@ -419,7 +437,8 @@ impl Watched {
                 if let Some(age) = sample.age.filter(is_newer) {
                     self.age = Some((began, age));
                 }
-                // This counts only with a leader or a former primary of an earlier release, which know no last position.
+                // This counts only with a leader or a former primary of an earlier release, which
+                // know no last position.
                 if self
                     .age_at(began)
                     .is_some_and(|age| age < began - self.since)
@@ -439,7 +458,8 @@ impl Watched {
             && self.age_at(now).is_some_and(|age| age <= limit)
     }
 
-    /// Updates the report with the copy's state at `now`, if a new report is due. Returns whether it was due.
+    /// Updates the report with the copy's state at `now`, if a new report is due. Returns whether
+    /// it was due.
     pub(crate) fn report(&mut self, now: Instant) -> bool {
         self.copy.is_current = self
             .age_at(now)

@@ -1,4 +1,5 @@
-//! The targets of `spec.traffic` in this host: their addresses, and the time for which resolvers may still return these addresses.
+//! The targets of `spec.traffic` in this host: their addresses, and the time for which resolvers
+//! may still return these addresses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,9 +50,11 @@ const PUBLISHED_WITHIN: Duration = Duration::from_mins(10);
 pub(super) struct Exposure {
     /// The targets by host name. A standby has no targets.
     targets: BTreeMap<String, Target>,
-    /// The objects that store ACME challenges, as in the inventory. A standby orders its certificates too.
+    /// The objects that store ACME challenges, as in the inventory. A standby orders its
+    /// certificates too.
     challenge_stores: BTreeMap<String, ObjectId>,
-    /// How long the workload's pods stay after this host has left the DNS answers. Zero if the next host waits for these pods to stop.
+    /// How long the workload's pods stay after this host has left the DNS answers. Zero if the next
+    /// host waits for these pods to stop.
     grace: Duration,
     leaving_since: Option<Instant>,
     /// The moment at which the addresses of this host left the last DNS record.
@@ -119,7 +122,8 @@ impl Workloads {
         });
     }
 
-    /// Records that this host leaves the DNS answers, which takes longer while external-dns `has_old_record`. Returns how long clients may still connect.
+    /// Records that this host leaves the DNS answers, which takes longer while external-dns
+    /// `has_old_record`. Returns how long clients may still connect.
     pub(crate) fn leave_answers(
         &self,
         key: &WorkloadKey,
@@ -145,8 +149,9 @@ impl Workloads {
         })
     }
 
-    /// Reads the Gateways of `HTTPRoute`s, and resolves the load balancers that have DNS names. Returns whether there are any of either,
-    /// because no watch shows their changes. A failed call keeps the last addresses.
+    /// Reads the Gateways of `HTTPRoute`s, and resolves the load balancers that have DNS names.
+    /// Returns whether there are any of either, because no watch shows their changes. A failed call
+    /// keeps the last addresses.
     pub(crate) async fn resolve_targets(
         &self,
         key: &WorkloadKey,
@@ -265,7 +270,8 @@ impl Exposure {
         names
     }
 
-    /// Returns the addresses to publish for `target`. `public` has the public address of each load balancer behind NAT.
+    /// Returns the addresses to publish for `target`. `public` has the public address of each load
+    /// balancer behind NAT.
     fn addresses(
         &self,
         target: &Target,
@@ -307,7 +313,8 @@ impl Target {
         groups.min()
     }
 
-    /// The Gateways that have accepted an `HTTPRoute`. That acceptance is the consent of their administrator.
+    /// The Gateways that have accepted an `HTTPRoute`. That acceptance is the consent of their
+    /// administrator.
     fn parents(&self, live: &Live) -> Vec<ObjectId> {
         let route = live.get(&self.object).unwrap_or_default();
         let rows = route["status"]["parents"].as_array().into_iter().flatten();

@@ -1,4 +1,5 @@
-//! The objects that this process applied for a placement, so that an unchanged object needs no API call.
+//! The objects that this process applied for a placement, so that an unchanged object needs no API
+//! call.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +57,10 @@ impl Record {
         }
     }
 
-    /// Whether the workload returns to this host after a time without a placement, as judged by a host that missed the removal or did not finish it. `applied` is the epoch in the inventory. `last` is the record of this process, which is erased by a removal, by a restart, and when the placement vanishes from the slice.
+    /// Whether the workload returns to this host after a time without a placement, as judged by a
+    /// host that missed the removal or did not finish it. `applied` is the epoch in the inventory.
+    /// `last` is the record of this process, which is erased by a removal, by a restart, and when
+    /// the placement vanishes from the slice.
     pub(crate) fn is_return(
         last: Option<&Self>,
         applied: Epoch,
@@ -69,7 +73,8 @@ impl Record {
             })
     }
 
-    /// Returns this record if it belongs to the same decision as `wanted`; otherwise `wanted`, which has no objects yet.
+    /// Returns this record if it belongs to the same decision as `wanted`; otherwise `wanted`,
+    /// which has no objects yet.
     pub(crate) fn or(self, wanted: Self) -> Self {
         let decision = |record: &Self| (record.epoch, record.generation, record.role);
         if decision(&self) == decision(&wanted)

@@ -16,7 +16,8 @@ pub(crate) struct Revision {
     pub(crate) applied: u32,
     /// Whether the last report had ready objects.
     pub(crate) is_ready: bool,
-    /// Whether traffic is kept away from this host. That lasts from a failed gate until another revision is ready or the owner overrules the gate.
+    /// Whether traffic is kept away from this host. That lasts from a failed gate until another
+    /// revision is ready or the owner overrules the gate.
     pub(crate) is_withdrawn: bool,
     pub(crate) test: Option<UnderTest>,
 }
@@ -26,7 +27,8 @@ pub(crate) struct UnderTest {
     pub(crate) order: Test,
     pub(crate) revision: u32,
     pub(crate) rules: RolloutRules,
-    /// Whether the rules and the order are verified and certified. Otherwise only the deadline counts.
+    /// Whether the rules and the order are verified and certified. Otherwise only the deadline
+    /// counts.
     pub(crate) is_verified: bool,
     /// Whether the workload is suspended or has no replicas.
     pub(crate) is_idle: bool,

@@ -19,13 +19,16 @@ use crate::realize::objects::{
 /// How soon a round that waits for objects checks them again if their watch sends no event.
 pub(crate) const WATCH_FAILED: Duration = Duration::from_secs(5);
 
-/// How long objects may be unready before their pods are read, and how often the pods are read then.
+/// How long objects may be unready before their pods are read, and how often the pods are read
+/// then.
 pub(super) const ASK_AFTER: Duration = Duration::from_secs(5);
 
-/// How soon a placement that the API server refused is applied again, if nothing that is watched changed.
+/// How soon a placement that the API server refused is applied again, if nothing that is watched
+/// changed.
 const APPLY_AGAIN: Duration = Duration::from_mins(5);
 
-/// How soon a placement that RBAC refused is applied again. The operator has no permission to watch roles.
+/// How soon a placement that RBAC refused is applied again. The operator has no permission to watch
+/// roles.
 const RIGHTS_AGAIN: Duration = Duration::from_secs(10);
 
 /// The problems of one round.
@@ -39,13 +42,17 @@ pub(crate) struct Findings {
     pub(crate) transient: bool,
     /// Whether the API server is the cause, and neither the workload nor a webhook.
     pub(crate) is_outage: bool,
-    /// Messages about objects that were removed from the manifests and still exist, or that differ from the referenced original that they stand in for. These objects do not keep the placement from being ready.
+    /// Messages about objects that were removed from the manifests and still exist, or that differ
+    /// from the referenced original that they stand in for. These objects do not keep the placement
+    /// from being ready.
     pub(crate) lingering: Vec<String>,
-    /// The message about each object that another controller changes repeatedly, and the wait until it is reverted.
+    /// The message about each object that another controller changes repeatedly, and the wait until
+    /// it is reverted.
     pub(crate) contested: Vec<(String, Duration)>,
     /// The reason why the next step has to wait.
     pub(crate) waiting: Option<Wait>,
-    /// Why a failover from or to this member would not work as specified. It does not keep the placement from being ready.
+    /// Why a failover from or to this member would not work as specified. It does not keep the
+    /// placement from being ready.
     pub(crate) unprepared: Option<String>,
     /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
@@ -114,7 +121,8 @@ impl Findings {
         }
     }
 
-    /// When the next round is due, if nothing that is watched changes before; `asks_again` is whether the pods must be checked again.
+    /// When the next round is due, if nothing that is watched changes before; `asks_again` is
+    /// whether the pods must be checked again.
     pub(crate) fn next(&self, asks_again: bool) -> Next {
         let set_back = self.contested.iter().map(|(_, wait)| *wait).min();
         if self.transient {

@@ -1,4 +1,5 @@
-//! Finds out why the pods of a workload do not start. A controller's status only says how many pods are ready.
+//! Finds out why the pods of a workload do not start. A controller's status only says how many pods
+//! are ready.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -52,7 +53,8 @@ impl Reporter<'_> {
         }
     }
 
-    /// The Deployments that have exceeded their progress deadline only because their pods start slowly.
+    /// The Deployments that have exceeded their progress deadline only because their pods start
+    /// slowly.
     pub(super) async fn slow_starters(&self, key: &WorkloadKey) -> BTreeSet<ObjectId> {
         let mut slow = BTreeSet::new();
         for (id, _) in self.stores.inventories.marked(key) {

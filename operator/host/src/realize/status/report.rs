@@ -107,7 +107,8 @@ pub(super) fn build(
     report
 }
 
-/// Whether `report` lacks replicas that were ready, or still fails, although nothing was decided or updated since the report `before`.
+/// Whether `report` lacks replicas that were ready, or still fails, although nothing was decided or
+/// updated since the report `before`.
 pub(super) fn has_degraded(before: &PlacementReport, report: &PlacementReport) -> bool {
     let has_lost_replicas =
         before.phase == PlacementPhase::Ready && report.ready < before.ready && !report.rolls_out;
@@ -116,7 +117,8 @@ pub(super) fn has_degraded(before: &PlacementReport, report: &PlacementReport) -
         && (before.is_failing || has_lost_replicas)
 }
 
-/// The `health` of a workload that is being removed. Its pods may still run, and none counts as ready.
+/// The `health` of a workload that is being removed. Its pods may still run, and none counts as
+/// ready.
 pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
     let (share, rules) = (Share::default(), Rules::default());
     PlacementReport {
@@ -169,7 +171,8 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
     }
 }
 
-/// Adds the signed addresses. A host without addresses is not ready, so that a drain waits for its load balancer.
+/// Adds the signed addresses. A host without addresses is not ready, so that a drain waits for its
+/// load balancer.
 fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: HostNames) {
     let HostNames {
         targets,

@@ -1,4 +1,5 @@
-//! A network in memory that can drop every byte. With paused time, tests measure when that is detected.
+//! A network in memory that can drop every byte. With paused time, tests measure when that is
+//! detected.
 
 use std::{
     collections::BTreeMap,

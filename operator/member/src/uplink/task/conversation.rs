@@ -32,7 +32,8 @@ pub(super) struct Conversation {
     last_answer: Instant,
     /// Whether any heartbeat was acknowledged.
     pub(super) is_answered: bool,
-    /// Ends when this member's own voter knows that another voter leads; never if this member does not vote.
+    /// Ends when this member's own voter knows that another voter leads; never if this member does
+    /// not vote.
     another_leads: BoxFuture<'static, ()>,
     pub(super) role: Role,
     /// Whether the own voter gets one attempt before this stream is used again.
@@ -82,7 +83,8 @@ impl Task {
         self.lanes.questions.begin_stream();
         self.lanes.trials.begin_stream();
         self.lanes.to_inspect.begin_stream();
-        // The leader hears how full this member is before anything that may make it place more here.
+        // The leader hears how full this member is before anything that may make it place more
+        // here.
         self.send_capacity(&up)?;
         self.commands.resume(&up, welcome.sequence)?;
         self.reports.mark_changed();
@@ -216,7 +218,8 @@ impl Task {
                 let slice = self.feed.take(&bytes)?;
                 let name = self.settings.membership.borrow().name.clone();
                 self.proofs.take_slice(&name, slice);
-                // The time to read a large slice is no silence of the leader: the leader's answers wait behind the slice.
+                // The time to read a large slice is no silence of the leader: the leader's answers
+                // wait behind the slice.
                 open.last_answer += began.elapsed();
                 if first {
                     self.standing.set_told_as(Some(open.role));
@@ -273,7 +276,8 @@ impl Task {
         self.standing.set_alone(answer.alone);
         let timeout = voter.and_then(|voter| voter.election_timeout());
         self.standing.set_election_timeout(timeout);
-        // Work that was stopped without a lease starts again from the newest slice, not from the one before.
+        // Work that was stopped without a lease starts again from the newest slice, not from the
+        // one before.
         if self.feed.has_slice_of_stream() {
             self.publish_lease();
         } else if self.standing.holds_lease() {

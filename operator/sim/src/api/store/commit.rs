@@ -98,7 +98,8 @@ impl Store {
         Ok(self.put(id, next, ownership))
     }
 
-    /// Stores an object at the next revision, or removes it if it was only waiting for its finalizers.
+    /// Stores an object at the next revision, or removes it if it was only waiting for its
+    /// finalizers.
     pub(super) fn put(&mut self, id: &Id, mut next: Value, ownership: Ownership) -> Arc<Value> {
         self.revision += 1;
         let before = self.objects.get(id).map(|stored| stored.object.clone());

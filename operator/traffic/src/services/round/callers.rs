@@ -1,4 +1,5 @@
-//! The callers from outside a tenant's namespace: the list of this cluster's pods, and the callers that each port admits.
+//! The callers from outside a tenant's namespace: the list of this cluster's pods, and the callers
+//! that each port admits.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -91,7 +92,8 @@ impl Rounds<'_> {
                 Addressing::Proxy { service, .. } => service,
                 _ => name,
             };
-            // The host's pods are strangers to a guest, which opens only its published Services to them.
+            // The host's pods are strangers to a guest, which opens only its published Services to
+            // them.
             if service.workload.owner != self.cluster.owner && !spec.exposes_service(written) {
                 continue;
             }
@@ -174,7 +176,8 @@ impl Rounds<'_> {
         callers
     }
 
-    /// Keeps the list of pods current while any table needs it. At other times there is no list, and a gateway admits only tenants.
+    /// Keeps the list of pods current while any table needs it. At other times there is no list,
+    /// and a gateway admits only tenants.
     pub(super) async fn follow_callers(&self) {
         let (mut pods, mut namespaces) = (
             self.watches.pods.version(),
@@ -214,8 +217,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Marks the namespace of each edited workload of this owner, whose `NetworkPolicies` may be in no object here, and all namespaces when a
-    /// handover begins.
+    /// Marks the namespace of each edited workload of this owner, whose `NetworkPolicies` may be in
+    /// no object here, and all namespaces when a handover begins.
     pub(super) async fn follow_edits(&self) {
         let mut slices = self.uplink.slice();
         let mut seen = slices.borrow_and_update().clone();

@@ -1,4 +1,5 @@
-//! The objects in a tenant's namespace: stand-in Services, and the `EndpointSlice`s that lead to the gateway.
+//! The objects in a tenant's namespace: stand-in Services, and the `EndpointSlice`s that lead to
+//! the gateway.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,8 +21,8 @@ use crate::services::objects::{self, label};
 /// No object has this version, so that a server-side apply with it can only create.
 const CREATE_ONLY: &str = "1";
 
-/// The API server frees a cluster IP only after it has announced the deletion of the Service. A stand-in asks this often for that IP, within 3 s,
-/// before it takes another IP.
+/// The API server frees a cluster IP only after it has announced the deletion of the Service. A
+/// stand-in asks this often for that IP, within 3 s, before it takes another IP.
 const LAST_IP_ATTEMPTS: u32 = 5;
 
 impl Rounds<'_> {
@@ -83,10 +84,12 @@ impl Rounds<'_> {
         services.sort_by_key(|(_, service)| service.addressing == Addressing::Headless);
         let mut result = Ok(());
         for (name, service) in services {
-            // A `Single` that arrives keeps the way through the gateway, which learns of its pod sooner than kube-proxy does.
+            // A `Single` that arrives keeps the way through the gateway, which learns of its pod
+            // sooner than kube-proxy does.
             let key = (namespace.to_owned(), objects::slice_name(name));
             let is_arriving = table.awaits_pod(name) && self.watches.slices.get(&key).is_some();
-            // The gateway hides the addresses of clients from outside, so it joins no local pods that still serve, except a database that leaves.
+            // The gateway hides the addresses of clients from outside, so it joins no local pods
+            // that still serve, except a database that leaves.
             let is_passing = is_arriving || service.is_here && self.hands_database_over(service);
             let slice = if !(table.needs_gateway(name) || is_passing) || withheld.contains(name) {
                 None
@@ -107,7 +110,8 @@ impl Rounds<'_> {
         role == Some(Role::Source) && !service.shape.selector[DATABASE_LABEL].is_null()
     }
 
-    /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither the workload's nor a stand-in gets none.
+    /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither
+    /// the workload's nor a stand-in gets none.
     async fn connect(
         &self,
         namespace: &str,
@@ -128,8 +132,8 @@ impl Rounds<'_> {
         is_ours.map(drop)
     }
 
-    /// Writes a stand-in, unless the workload is placed here and brings the Service itself. Returns whether the Service exists and is the
-    /// workload's or its stand-in.
+    /// Writes a stand-in, unless the workload is placed here and brings the Service itself. Returns
+    /// whether the Service exists and is the workload's or its stand-in.
     async fn keep_stand_in(
         &self,
         namespace: &str,
@@ -208,7 +212,8 @@ impl Rounds<'_> {
                     sleep(backoff(failures)).await;
                 }
             }
-            // A stand-in that is refused for another reason must not delay each later round of its namespace.
+            // A stand-in that is refused for another reason must not delay each later round of its
+            // namespace.
             if let Some(cluster_ips) = self.cluster_ips.lock().get_mut(namespace) {
                 cluster_ips.remove(name);
             }

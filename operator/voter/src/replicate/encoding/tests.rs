@@ -137,7 +137,8 @@ fn what_cannot_be_read_says_why() {
     );
 }
 
-/// Decoding never panics on bytes from a disk or from another voter, with any one byte changed or with the end cut off.
+/// Decoding never panics on bytes from a disk or from another voter, with any one byte changed or
+/// with the end cut off.
 #[test]
 fn damaged_bytes_are_another_value_or_an_error() {
     let decode = |bytes: &[u8]| {

@@ -1,4 +1,5 @@
-//! Opens a log: checks its owner and its integrity, and moves the entries in its tail into its tables.
+//! Opens a log: checks its owner and its integrity, and moves the entries in its tail into its
+//! tables.
 
 use std::{io, sync::Arc};
 
@@ -41,7 +42,9 @@ pub enum OpenLogError {
 }
 
 impl LogStore {
-    /// Opens the log of `node` in `federation`. A log never changes its node, because a voter that opened another node's log would vote in that node's name. A missing log is created only if `is_new`. For any other node, a missing log means that its vote is lost.
+    /// Opens the log of `node` in `federation`. A log never changes its node, because a voter that
+    /// opened another node's log would vote in that node's name. A missing log is created only if
+    /// `is_new`. For any other node, a missing log means that its vote is lost.
     pub fn open(
         directory: &dyn Directory,
         federation: FederationId,
@@ -58,7 +61,8 @@ impl LogStore {
                 tail: Mutex::default(),
                 committed: Mutex::default(),
                 recent: Recent::default(),
-                // The free space that an earlier process left in the file is unknown, so the first purge compacts the file.
+                // The free space that an earlier process left in the file is unknown, so the first
+                // purge compacts the file.
                 taken: COMPACT_AFTER.into(),
             }),
         };
@@ -127,7 +131,8 @@ impl LogStore {
         Ok(())
     }
 
-    /// Returns the federation and the node that own the log. A log without an owner is assigned to `node` if `is_new`.
+    /// Returns the federation and the node that own the log. A log without an owner is assigned to
+    /// `node` if `is_new`.
     fn claim(
         &self,
         federation: FederationId,

@@ -51,7 +51,8 @@ impl Network {
         }
     }
 
-    /// Returns the newest state as a snapshot, with the signatures of a majority. The voters keep only their most recent states, so they could not sign the stored snapshot.
+    /// Returns the newest state as a snapshot, with the signatures of a majority. The voters keep
+    /// only their most recent states, so they could not sign the stored snapshot.
     pub(super) async fn certified_snapshot(&self) -> Option<(Snapshot, Certificate)> {
         let version = self.state.newest();
         let state = &version.state;
@@ -74,7 +75,8 @@ pub(in crate::replicate) fn are_most_voters(signers: &BTreeSet<PublicKey>, state
 }
 
 impl Canvass {
-    /// Returns this voter's signature of `message` and the valid signatures of other voters, as soon as `are_enough` accepts the signers.
+    /// Returns this voter's signature of `message` and the valid signatures of other voters, as
+    /// soon as `are_enough` accepts the signers.
     pub(in crate::replicate) async fn until(
         mut self,
         message: &[u8],
@@ -91,7 +93,8 @@ impl Canvass {
                 signatures.push(signature);
             }
         }
-        // HTTP/2 servers close a connection on which many calls are cancelled. Each call has its timeout.
+        // HTTP/2 servers close a connection on which many calls are cancelled. Each call has its
+        // timeout.
         self.calls.detach_all();
         Some(signatures)
     }

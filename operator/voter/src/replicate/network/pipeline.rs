@@ -5,7 +5,9 @@
 //!  voter             ◄────── stored                ◄── heard ◄────── stored
 //! ```
 //!
-//! New entries wait until the voter has stored the previous entries, so that all entries that arrive meanwhile are sent in one batch. Entries do not wait for the answer to a commit notice, as they would with one call for each message.
+//! New entries wait until the voter has stored the previous entries, so that all entries that
+//! arrive meanwhile are sent in one batch. Entries do not wait for the answer to a commit notice,
+//! as they would with one call for each message.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -30,7 +32,9 @@ use crate::replicate::engine::{LogId, TypeConfig};
 /// The maximum number of unanswered messages.
 const MOST_SENT: usize = 16;
 
-/// The timeout for a message with entries: enough for the largest message over 7 Mbit/s. A dead connection fails sooner by itself. The engine's own timeout is that of a heartbeat, so on a slower link it would resend the same entries forever.
+/// The timeout for a message with entries: enough for the largest message over 7 Mbit/s. A dead
+/// connection fails sooner by itself. The engine's own timeout is that of a heartbeat, so on a
+/// slower link it would resend the same entries forever.
 const ENTRIES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The result that the engine gets for one message.
@@ -110,7 +114,8 @@ where
         }))
     }
 
-    /// Sends requests until the next answer arrives. Returns that answer, and the pipeline unless the stream has ended.
+    /// Sends requests until the next answer arrives. Returns that answer, and the pipeline unless
+    /// the stream has ended.
     pub(super) async fn next(mut self) -> Option<(Outcome, Option<Self>)> {
         loop {
             let Some(first) = self.sent.front() else {
@@ -146,7 +151,8 @@ where
         let _ = self.to.send(self.line.append_request(request)).await;
     }
 
-    /// Parses the answer to the oldest unanswered message. Also returns whether the other voter stored all of that message's entries.
+    /// Parses the answer to the oldest unanswered message. Also returns whether the other voter
+    /// stored all of that message's entries.
     fn read(
         &mut self,
         answer: Result<Option<AppendResponse>, Status>,
@@ -191,7 +197,8 @@ mod tests {
         raft_server::{Raft, RaftServer},
     };
 
-    /// A mock voter that reports the number of entries in each message, and replies with the test's answers.
+    /// A mock voter that reports the number of entries in each message, and replies with the test's
+    /// answers.
     struct Voter {
         received: mpsc::Sender<usize>,
         answers: Mutex<Option<mpsc::Receiver<Result<AppendResponse, Status>>>>,
@@ -316,7 +323,8 @@ mod tests {
         node_id: 1,
     };
 
-    /// Returns a request with `entries` entries after `previous`. Without entries, the request is a commit notice.
+    /// Returns a request with `entries` entries after `previous`. Without entries, the request is a
+    /// commit notice.
     fn request(previous: u64, entries: u64) -> AppendEntriesRequest<TypeConfig> {
         let id = |index| LogId::new(LEADER, index);
         let entry = |index| Entry {

@@ -10,7 +10,8 @@ use super::Network;
 use crate::replicate::engine::{Membership, TypeConfig};
 
 impl Network {
-    /// The highest term among a majority of `voters` that grants `request` as a pre-vote; `None` without such a majority. Takes at most [`LEADER_LEASE`].
+    /// The highest term among a majority of `voters` that grants `request` as a pre-vote; `None`
+    /// without such a majority. Takes at most [`LEADER_LEASE`].
     pub(in crate::replicate) async fn would_elect(
         &self,
         voters: &Membership,
@@ -39,7 +40,8 @@ impl Network {
             highest = highest.max(term);
             let mut configurations = voters.get_joint_config().iter();
             if configurations.all(|seats| seats.intersection(&granted).count() * 2 > seats.len()) {
-                // HTTP/2 servers close a connection on which many calls are cancelled. Each call has its timeout.
+                // HTTP/2 servers close a connection on which many calls are cancelled. Each call
+                // has its timeout.
                 calls.detach_all();
                 return Some(highest);
             }

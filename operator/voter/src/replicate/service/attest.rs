@@ -10,7 +10,8 @@ use crate::replicate::{
     fingerprints::ANSWERS_WITHIN,
 };
 
-/// The maximum difference between a time that this voter signs and its own clock. Clocks with NTP differ by far less.
+/// The maximum difference between a time that this voter signs and its own clock. Clocks with NTP
+/// differ by far less.
 const MAX_SKEW_MS: u64 = 60_000;
 
 impl RaftService {

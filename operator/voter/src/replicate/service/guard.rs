@@ -1,5 +1,5 @@
-//! Checks a message of another owner before the engine gets it. The engine follows any sender with a higher term, and asserts that
-//! a leader never contradicts the committed log.
+//! Checks a message of another owner before the engine gets it. The engine follows any sender with
+//! a higher term, and asserts that a leader never contradicts the committed log.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,9 @@ use crate::replicate::{
     facts::snapshot_message,
 };
 
-/// Returns the key of each seat in `nodes`, from `state`. A seat that `state` lacks gets a zero key, so it counts as a voter but cannot sign. The keys in a configuration are not used, because a leader may write any key there.
+/// Returns the key of each seat in `nodes`, from `state`. A seat that `state` lacks gets a zero
+/// key, so it counts as a voter but cannot sign. The keys in a configuration are not used, because
+/// a leader may write any key there.
 fn with_keys(nodes: &BTreeSet<u64>, state: &State) -> Voters {
     let key = |node| {
         state
@@ -36,7 +38,8 @@ fn with_keys(nodes: &BTreeSet<u64>, state: &State) -> Voters {
 }
 
 impl RaftService {
-    /// The voters of this replica's configurations. `None` below [`Level::TRUST`], where voters sign nothing.
+    /// The voters of this replica's configurations. `None` below [`Level::TRUST`], where voters
+    /// sign nothing.
     fn own_roster(&self) -> Option<Roster> {
         let state = self.state.latest();
         if state.level < Level::TRUST {
@@ -136,7 +139,8 @@ impl RaftService {
         self.mandate(vote, sent)
     }
 
-    /// Checks that the sender of `vote` was elected. Returns whether it is the newest leader; the engine refuses an older leader.
+    /// Checks that the sender of `vote` was elected. Returns whether it is the newest leader; the
+    /// engine refuses an older leader.
     pub(super) async fn check_leader(&self, vote: &Vote, sent: &[u8]) -> Result<bool, Status> {
         if !vote.committed {
             return Err(Status::invalid_argument(
@@ -208,7 +212,8 @@ impl RaftService {
                 ));
             }
         }
-        // The engine commits up to the smaller of `leader_commit` and the last entry, without checking that `leader_commit` is in the log.
+        // The engine commits up to the smaller of `leader_commit` and the last entry, without
+        // checking that `leader_commit` is in the log.
         if let Some(commit) = rpc
             .leader_commit
             .filter(|it| Some(*it) > applied && Some(it) < ids.last() && !ids.contains(it))

@@ -10,7 +10,8 @@ use tonic::transport::Channel;
 use super::testbed::{FEDERATION, PipeDialer, Pipes, Voter, describe, key, three_at, until};
 use crate::replicate::network::Dialer as _;
 
-/// Three voters. The second has applied the end of the joint configuration, in which the founder alone still counts.
+/// Three voters. The second has applied the end of the joint configuration, in which the founder
+/// alone still counts.
 async fn settled(pipes: &Pipes, level: Level) -> [Voter; 3] {
     let voters = three_at(pipes, level).await;
     voters[1]

@@ -35,7 +35,8 @@ async fn a_voter_that_lacks_what_it_acknowledged_is_found_by_itself_and_the_lead
     let third = Voter::open(&pipes, 3, node, disk, nobody()).await;
     let acknowledged = founder.asks(describe("south")).await;
     third.has_applied(acknowledged).await;
-    // The voter gets the next entry only after the leader has received its acknowledgement of this entry.
+    // The voter gets the next entry only after the leader has received its acknowledgement of this
+    // entry.
     let next = founder.asks(describe("west")).await;
     third.has_applied(next).await;
     let disk = third.killed().await;

@@ -58,7 +58,8 @@ async fn one_of_three_replicas_goes_on_alone_with_all_that_it_has() {
         (region.as_str(), found),
         ("north", Some::<Succession>(succession))
     );
-    // The member's sequence numbers continue too: it used two for its admission and its `Volunteer`.
+    // The member's sequence numbers continue too: it used two for its admission and its
+    // `Volunteer`.
     for _ in 0..2 {
         heir.sign(&describe("north"));
     }

@@ -1,4 +1,5 @@
-//! The start of a term whose predecessor has a standby operator. Each test runs on one thread, so it acts while the leader awaits a quorum.
+//! The start of a term whose predecessor has a standby operator. Each test runs on one thread, so
+//! it acts while the leader awaits a quorum.
 
 use std::collections::BTreeSet;
 

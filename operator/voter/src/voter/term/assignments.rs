@@ -5,10 +5,12 @@ use hanse_core::{
     state::MAX_PLAN_ROWS,
 };
 
-/// The maximum bytes of one command's rows. The rest of the command, its field names and the basis of the plan, takes less than 200 bytes.
+/// The maximum bytes of one command's rows. The rest of the command, its field names and the basis
+/// of the plan, takes less than 200 bytes.
 const MAX_BYTES: usize = MAX_COMMAND_BYTES - 1_024;
 
-/// Yields the rows of each command, in the order of the plan. A row that is too large for any command gets a command of its own, so that the ledger rejects no other row with it.
+/// Yields the rows of each command, in the order of the plan. A row that is too large for any
+/// command gets a command of its own, so that the ledger rejects no other row with it.
 pub(super) fn of(mut plan: &[PlacementChange]) -> impl Iterator<Item = &[PlacementChange]> {
     std::iter::from_fn(move || {
         if plan.is_empty() {
@@ -20,7 +22,8 @@ pub(super) fn of(mut plan: &[PlacementChange]) -> impl Iterator<Item = &[Placeme
     })
 }
 
-/// Returns the number of rows in the next command, at least one. The rows of a workload stay in one command if they fit, because more urgent decisions may come between two commands.
+/// Returns the number of rows in the next command, at least one. The rows of a workload stay in one
+/// command if they fit, because more urgent decisions may come between two commands.
 fn first(plan: &[PlacementChange]) -> usize {
     let mut bytes = 0;
     let fitting = plan.iter().take(MAX_PLAN_ROWS).take_while(|row| {
@@ -73,7 +76,8 @@ mod tests {
         }
     }
 
-    /// Returns the number of rows in each command, and asserts that the commands add up to the plan.
+    /// Returns the number of rows in each command, and asserts that the commands add up to the
+    /// plan.
     fn counts(plan: &[PlacementChange]) -> Vec<usize> {
         let all: Vec<_> = of(plan).collect();
         assert_eq!(all.concat(), plan);

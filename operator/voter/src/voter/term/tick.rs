@@ -8,7 +8,8 @@ use tracing::warn;
 use super::Term;
 use crate::replicate::propose::ProposeError;
 
-/// The timeout for the voters' signatures, and the interval between attempts. The leader decides nothing else while it waits, so it waits briefly and asks seldom.
+/// The timeout for the voters' signatures, and the interval between attempts. The leader decides
+/// nothing else while it waits, so it waits briefly and asks seldom.
 const SIGNED_WITHIN: Duration = Duration::from_secs(1);
 const TICK_AGAIN: Duration = Duration::from_secs(10);
 

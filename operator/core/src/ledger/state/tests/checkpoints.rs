@@ -68,7 +68,8 @@ fn what_an_honest_leader_tells_is_what_was_decided() {
     ledger.take_away(&["two"]);
     let after = slice(&ledger);
     assert_eq!(found(&proof, &[&before, &after]), Told::AsDecided);
-    // The slice from before the checkpoint was of another stream, and since then something was decided.
+    // The slice from before the checkpoint was of another stream, and since then something was
+    // decided.
     assert_eq!(found(&proof, &[&after]), Told::Unknown);
     assert_eq!(found(&proof, &[]), Told::Unknown);
 }

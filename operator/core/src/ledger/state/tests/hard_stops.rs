@@ -1,4 +1,5 @@
-//! A `Single` with a hard stop starts elsewhere before its host is fenced, and no other `Single` does.
+//! A `Single` with a hard stop starts elsewhere before its host is fenced, and no other `Single`
+//! does.
 
 use super::*;
 use crate::workload::FencedBy;
@@ -21,7 +22,8 @@ impl Ledger {
             .is_none()
     }
 
-    /// Loses `host`, and returns whether the successor may start once the hard stops there are certain.
+    /// Loses `host`, and returns whether the successor may start once the hard stops there are
+    /// certain.
     fn fails_over_early(&mut self, host: &str) -> bool {
         self.expire(&[host]);
         self.take_away(&[host]);
@@ -89,7 +91,8 @@ fn fenced_source(label: &str) -> WorkloadSpec {
 }
 
 impl Ledger {
-    /// Loses `host`, and returns whether its pods count as stopped once the hard stops there are certain.
+    /// Loses `host`, and returns whether its pods count as stopped once the hard stops there are
+    /// certain.
     fn has_stopped_early(&mut self, host: &str) -> bool {
         self.expire(&[host]);
         self.fence_hard_stops(host);

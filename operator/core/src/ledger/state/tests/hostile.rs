@@ -1,7 +1,9 @@
-//! Whatever a member writes into a command it signs, nobody panics: each voter applies the same entry, so one that stops a voter stops the
-//! federation, and again after each restart. Nor does the planner, which reads what was accepted.
+//! Whatever a member writes into a command it signs, nobody panics: each voter applies the same
+//! entry, so one that stops a voter stops the federation, and again after each restart. Nor does
+//! the planner, which reads what was accepted.
 //!
-//! Commands of every kind are changed at random places of their JSON. `PROPTEST_CASES=100000` tries more.
+//! Commands of every kind are changed at random places of their JSON. `PROPTEST_CASES=100000` tries
+//! more.
 
 use proptest::prelude::*;
 use serde_json::Value;
@@ -130,8 +132,8 @@ fn change(command: &mut Value, place: usize, change: &Change) {
 /// How many [`commands`] there are.
 const COMMANDS: usize = 18;
 
-/// Commands in which as many fields as possible are used, each with the number of a member that may ask for it. Workloads are put on the
-/// generation that they have.
+/// Commands in which as many fields as possible are used, each with the number of a member that may
+/// ask for it. Workloads are put on the generation that they have.
 fn commands(ledger: &Ledger) -> [(u8, Value); COMMANDS] {
     let container = json!({
         "name": "web", "image": "registry.example/web:1",

@@ -8,7 +8,8 @@ use crate::rollout::Steering;
 
 const SOURCE: u8 = 4;
 
-/// A workload that ran in "four" and was followed by "one", after its deletion. Returns the epoch of the deletion too.
+/// A workload that ran in "four" and was followed by "one", after its deletion. Returns the epoch
+/// of the deletion too.
 fn deleted_at(level: Level) -> (Ledger, u64) {
     let mut ledger = upgraded_to(level);
     accepted(ledger.ask(1, &put(&ledger, sourced("four"))));

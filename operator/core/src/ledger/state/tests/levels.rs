@@ -137,7 +137,8 @@ fn the_term_of_a_decision_is_signed_and_other_commands_have_none() {
     assert!(altered(7, &revoke).verify(&FEDERATION).is_err());
 }
 
-/// Older builds cannot read it: they refuse it before they look at its number, and so must those that can.
+/// Older builds cannot read it: they refuse it before they look at its number, and so must those
+/// that can.
 #[test]
 fn what_this_build_does_not_know_is_refused_and_uses_no_number() {
     let mut ledger = Ledger::of(1);
@@ -158,7 +159,8 @@ fn what_this_build_does_not_know_is_refused_and_uses_no_number() {
     }
 }
 
-/// The first level is not written, so that a build that has levels writes the state as one that has none.
+/// The first level is not written, so that a build that has levels writes the state as one that has
+/// none.
 #[test]
 fn a_state_of_the_first_level_is_written_as_before_there_were_levels() {
     let json = serde_json::to_string(&Ledger::of(2).state).unwrap();
@@ -254,7 +256,8 @@ fn full() -> Vec<Command> {
     ]
 }
 
-/// Every copy of `value` in which one object has a member more. What users write into a manifest is theirs.
+/// Every copy of `value` in which one object has a member more. What users write into a manifest is
+/// theirs.
 fn with_one_more(value: &Value) -> Vec<Value> {
     let mut copies = Vec::new();
     match value {

@@ -236,7 +236,8 @@ fn a_member_that_only_has_the_objects_ready_is_no_second_copy() {
     };
     assert_eq!(ready(&ledger), "three, two");
 
-    // The copy moves to `two` though `three` has not removed its objects yet; it waits for `one` alone.
+    // The copy moves to `two` though `three` has not removed its objects yet; it waits for `one`
+    // alone.
     let taken = ledger.take_away(&["one", "three"]);
     ledger.place(&["two"]);
     let removes = format!("one removes since {taken}; three removes since {taken}");
@@ -419,7 +420,8 @@ fn a_placement_on_a_revoked_and_fenced_host_is_taken_away_without_its_word() {
     assert_eq!(ledger.hosts(), format!("one runs 1 since {index}"));
 }
 
-/// A rule of the ledger searches the reasons in old entries for this phrase. With other words, a replayed log would give another state.
+/// A rule of the ledger searches the reasons in old entries for this phrase. With other words, a
+/// replayed log would give another state.
 #[test]
 fn the_phrase_for_a_queued_job_is_the_released_phrase() {
     assert_eq!(

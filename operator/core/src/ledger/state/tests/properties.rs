@@ -131,7 +131,8 @@ impl Step {
         leases.map(on).collect()
     }
 
-    /// A plan that places the workload on two members; with an even number it also takes it away from the others.
+    /// A plan that places the workload on two members; with an even number it also takes it away
+    /// from the others.
     fn assign(self, ledger: &Ledger) -> Command {
         let neighbour = |distance: u8| MEMBERS[usize::from((self.target + distance) % 4)].0;
         let row = |host, replicas| {

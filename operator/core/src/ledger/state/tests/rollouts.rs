@@ -95,7 +95,8 @@ impl Ledger {
         accepted(self.ask(4, &self.steering(request)));
     }
 
-    /// The phase, and the revision in the slice of each of [`HOSTS`]. The state also has to survive a snapshot.
+    /// The phase, and the revision in the slice of each of [`HOSTS`]. The state also has to survive
+    /// a snapshot.
     fn revisions(&self) -> (Phase, [u32; 4]) {
         let stored = serde_json::to_string(&self.state).unwrap();
         assert_eq!(serde_json::from_str::<State>(&stored).unwrap(), self.state);

@@ -105,7 +105,8 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
     report.into()
 }
 
-/// What is left of a slice for a member that a change does not concern: without the height, and without news of other members.
+/// What is left of a slice for a member that a change does not concern: without the height, and
+/// without news of other members.
 fn quiet(slice: &Slice, name: &MemberName) -> Slice {
     let own = slice.members.get(name).cloned();
     let mut slice = slice.clone();
@@ -165,7 +166,8 @@ proptest! {
     }
 }
 
-/// What a member has once it was sent what its slice lacks of the newest. A revoked one is sent nothing.
+/// What a member has once it was sent what its slice lacks of the newest. A revoked one is sent
+/// nothing.
 fn follow(
     received: Option<&(Slice, u64)>,
     slices: &Slices,

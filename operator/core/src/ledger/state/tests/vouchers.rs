@@ -1,4 +1,5 @@
-//! Who speaks for an owner, as a host finds out: it receives slices and vouchers from a leader that may lie.
+//! Who speaks for an owner, as a host finds out: it receives slices and vouchers from a leader that
+//! may lie.
 
 use super::*;
 use crate::{
@@ -38,7 +39,8 @@ fn said(owners: &mut KnownOwners, vouchers: &[Voucher]) -> String {
     accepted.map_or_else(|error| error.to_string(), |()| "accepted".to_owned())
 }
 
-/// The papers with which number 66 claims that `sponsor` has invited it for `acme`, and that it holds the invitation. In truth `holder` signs.
+/// The papers with which number 66 claims that `sponsor` has invited it for `acme`, and that it
+/// holds the invitation. In truth `holder` signs.
 fn forged(sponsor: u8, holder: u8) -> Voucher {
     let (newcomer, invitation) = (newcomer("evil", "acme", 66), key(99).public());
     let invite = Command::Invite {
@@ -93,7 +95,8 @@ fn a_leader_that_makes_up_a_cluster_of_a_known_owner_is_not_believed() {
     owners.meet(&ledger.shown());
     assert!(!knows(&owners, 66));
 
-    // With vouchers: of a stranger, of a cluster of another owner, without the invitation, and those of another cluster.
+    // With vouchers: of a stranger, of a cluster of another owner, without the invitation, and
+    // those of another cluster.
     let mut stolen = true_voucher.clone();
     stolen.admit.issuer = key(66).public();
     let forged = [forged(55, 99), forged(2, 99), forged(1, 66), stolen];

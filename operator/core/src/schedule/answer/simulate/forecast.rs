@@ -1,6 +1,8 @@
-//! Forecasts whether the remaining members have room after a loss. The loss of each failure domain is simulated on a copy of the state.
+//! Forecasts whether the remaining members have room after a loss. The loss of each failure domain
+//! is simulated on a copy of the state.
 //!
-//! All workloads of a lost domain need room at the same moment, so it is not enough to look for room for each workload alone.
+//! All workloads of a lost domain need room at the same moment, so it is not enough to look for
+//! room for each workload alone.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -31,7 +33,8 @@ pub struct Shortage {
     pub gap: Gap,
 }
 
-/// The largest survivable failure and the obstacle to a larger one. `found` ignores room; `shortage` may lower it.
+/// The largest survivable failure and the obstacle to a larger one. `found` ignores room;
+/// `shortage` may lower it.
 #[must_use]
 pub fn with_shortage<'a>(
     found: (Option<FailureDomain>, Option<&'a Gap>),
@@ -62,7 +65,8 @@ struct Loss {
 }
 
 impl Forecast {
-    /// Begins with `state`. Losses that the quorum does not survive are left out: nothing would be decided after them.
+    /// Begins with `state`. Losses that the quorum does not survive are left out: nothing would be
+    /// decided after them.
     #[must_use]
     pub fn new(state: &State, soft: SoftState<'_>) -> Self {
         let mut world = World::of(state.clone());
@@ -76,7 +80,8 @@ impl Forecast {
         }
     }
 
-    /// Simulates the next loss, with the same soft state as at the beginning. Returns whether there was one left.
+    /// Simulates the next loss, with the same soft state as at the beginning. Returns whether there
+    /// was one left.
     pub fn simulate_next(&mut self, soft: SoftState<'_>) -> bool {
         let Some(loss) = self.due.pop_front() else {
             return false;

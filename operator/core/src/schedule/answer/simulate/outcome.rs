@@ -62,7 +62,8 @@ impl Outcome {
         self.found(key)?.1.survives
     }
 
-    /// The replicas that `workload` asks for, less the replicas that run under `key` in this outcome.
+    /// The replicas that `workload` asks for, less the replicas that run under `key` in this
+    /// outcome.
     pub(super) fn missing(&self, key: &WorkloadKey, workload: &Workload) -> u32 {
         let wanted = self.diagnoses.get(key).and_then(|found| found.wanted);
         let asked = workload.spec.counts_with(wanted).total();
@@ -90,7 +91,8 @@ impl Outcome {
         self.diagnoses.get(key)?.unplaced.as_deref()
     }
 
-    /// Why it would not run after a loss that has not happened. The planner's advice for a real loss would mislead.
+    /// Why it would not run after a loss that has not happened. The planner's advice for a real
+    /// loss would mislead.
     pub(in crate::schedule) fn obstacle(&self, key: &WorkloadKey) -> &str {
         match self.diagnoses.get(key).and_then(|found| found.cause) {
             Some(Cause::LossNotAccepted) => {

@@ -12,10 +12,12 @@ use crate::{
     state::{Lease, Member, MemberTrust, State},
 };
 
-/// The plans after one another that a change may take. A move takes two: one takes away, one places.
+/// The plans after one another that a change may take. A move takes two: one takes away, one
+/// places.
 const MAX_PLANS: usize = 8;
 
-/// A copy of the state with its own planner. After `state` is replaced, the next plan costs only the difference.
+/// A copy of the state with its own planner. After `state` is replaced, the next plan costs only
+/// the difference.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) state: State,

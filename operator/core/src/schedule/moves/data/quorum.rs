@@ -1,4 +1,5 @@
-//! Replaces a lost primary with `data.commit: Quorum` by a follower that is proven to have every acknowledged write.
+//! Replaces a lost primary with `data.commit: Quorum` by a follower that is proven to have every
+//! acknowledged write.
 
 use super::{can_take_over, followers, how_to_accept, start, successors};
 use crate::{
@@ -40,7 +41,8 @@ pub(super) fn fail_over(
     (desired, waits)
 }
 
-/// The row that makes a follower with all writes the source of a handover, if no such follower can host.
+/// The row that makes a follower with all writes the source of a handover, if no such follower can
+/// host.
 pub(super) fn relay(context: &WorkloadContext<'_>) -> Option<PlacementChange> {
     let state = context.view.state;
     let quorum = state.quorum(context.key)?;

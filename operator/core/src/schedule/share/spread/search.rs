@@ -1,16 +1,21 @@
 //! Chooses the failure domains of a workload that may not use all domains.
 //!
-//! If replicas are placed one at a time, a workload that may use only one provider starts in the first provider, even if that provider has room for a single replica. With `maxSkew`, the smallest domain that the workload has entered limits its other domains. So if replicas are left out, the search tries fewer open domains: the
-//! domains in use, then the domains with the most room. With `maxSkew` a workload lacks replicas rather than run in a single domain.
+//! If replicas are placed one at a time, a workload that may use only one provider starts in the
+//! first provider, even if that provider has room for a single replica. With `maxSkew`, the
+//! smallest domain that the workload has entered limits its other domains. So if replicas are left
+//! out, the search tries fewer open domains: the domains in use, then the domains with the most
+//! room. With `maxSkew` a workload lacks replicas rather than run in a single domain.
 //!
-//! With several rules, the roomiest domains by one rule may be wrong by another. So the last resort is a search through all divisions,
-//! bounded by a number of steps that is enough for few domains and replicas.
+//! With several rules, the roomiest domains by one rule may be wrong by another. So the last resort
+//! is a search through all divisions, bounded by a number of steps that is enough for few domains
+//! and replicas.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use super::table::Table;
 
-/// How many counts of domains are tried for each rule. With one rule and no more domains than that, the search is complete.
+/// How many counts of domains are tried for each rule. With one rule and no more domains than that,
+/// the search is complete.
 const TRIES: usize = 4;
 
 /// How many steps the search through all divisions may take: enough for ten replicas in five cells.
@@ -49,7 +54,8 @@ fn among_all(table: &Table, best: &[u32], total: u32) -> Option<Table> {
     fill(&mut table, 0, total, best, &mut steps).then_some(table)
 }
 
-/// Puts `left` replicas into the cells from `cell` on, each as near as possible to `wished`. Returns whether all rules then hold.
+/// Puts `left` replicas into the cells from `cell` on, each as near as possible to `wished`.
+/// Returns whether all rules then hold.
 fn fill(table: &mut Table, cell: usize, left: u32, wished: &[u32], steps: &mut u32) -> bool {
     if cell == table.shares.len() {
         return left == 0 && table.is_spread_as_asked();
@@ -116,7 +122,8 @@ fn narrower(table: &Table, rule: usize) -> Vec<Table> {
     tables
 }
 
-/// The domains of a rule, each with its replicas and its room: domains in use first, then by descending room.
+/// The domains of a rule, each with its replicas and its room: domains in use first, then by
+/// descending room.
 fn ranked(table: &Table, rule: usize) -> Vec<(usize, (u64, u64))> {
     let mut domains: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
     for (cell, of) in table.domains.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! The arithmetic of the spread rules: a table with the replica count of each combination of domains, changed one replica at a time.
+//! The arithmetic of the spread rules: a table with the replica count of each combination of
+//! domains, changed one replica at a time.
 
 use std::cmp::Reverse;
 
@@ -106,7 +107,8 @@ impl Table {
         missing.sum()
     }
 
-    /// Whether the number of domains and their skew are within the rules. `maxSkew` implies at least two domains.
+    /// Whether the number of domains and their skew are within the rules. `maxSkew` implies at
+    /// least two domains.
     pub(super) fn is_spread_as_asked(&self) -> bool {
         let used = self.used();
         let mut rules = self.rules.iter().zip(&used);
@@ -144,7 +146,8 @@ impl Table {
         self.count(cell, -1);
     }
 
-    /// How many replicas are in the domains of a cell, by rule, and in itself: the order in which cells get replicas.
+    /// How many replicas are in the domains of a cell, by rule, and in itself: the order in which
+    /// cells get replicas.
     fn fullness(&self, cell: usize) -> ([i64; MAX_SPREAD], u32, usize) {
         let mut counts = [0; MAX_SPREAD];
         let domains = self.domains[cell].iter().zip(&self.counts);
@@ -163,7 +166,8 @@ impl Table {
         rules.map(|(rule, used)| used.unevenness(rule)).sum()
     }
 
-    /// How unequal the domains of the rules about that are: less after each move from one to another that has two fewer.
+    /// How unequal the domains of the rules about that are: less after each move from one to
+    /// another that has two fewer.
     fn crowding(&self) -> i64 {
         let rules = self.rules.iter().zip(&self.counts);
         let counts = rules.filter(|(rule, _)| rule.max_skew.is_some());
@@ -199,7 +203,8 @@ impl Table {
         after == 0 || after < before
     }
 
-    /// Takes everything out of the domains with the fewest replicas, where it runs in more than it may.
+    /// Takes everything out of the domains with the fewest replicas, where it runs in more than it
+    /// may.
     fn leave_surplus_domains(&mut self) {
         for rule in 0..self.rules.len() {
             let most = number(self.rules[rule].max, usize::MAX);
@@ -247,7 +252,8 @@ impl Table {
         }
     }
 
-    /// Moves a replica from a domain with several into one with none, where it runs in fewer domains than it has to.
+    /// Moves a replica from a domain with several into one with none, where it runs in fewer
+    /// domains than it has to.
     fn enter_missing_domains(&mut self) {
         for rule in 0..self.rules.len() {
             let least = number(self.rules[rule].min, 0);
@@ -274,7 +280,8 @@ impl Table {
         }
     }
 
-    /// Moves replicas from full domains to emptier domains in use, until every skew is within its rule or no move helps.
+    /// Moves replicas from full domains to emptier domains in use, until every skew is within its
+    /// rule or no move helps.
     fn even_out(&mut self) {
         loop {
             let used = self.used();

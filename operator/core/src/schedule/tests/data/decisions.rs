@@ -229,7 +229,8 @@ fn a_database_with_volumes_also_waits_for_their_last_copy() {
     assert_eq!(federation.step(), "acme-2 1 (acme-1 is drained)");
 }
 
-/// A handover in which the follower has just reached the source's position. With an `interval`, the database has volumes beside it.
+/// A handover in which the follower has just reached the source's position. With an `interval`, the
+/// database has volumes beside it.
 fn with_database_at_the_last_position(interval: Option<&str>) -> Federation {
     let mut federation = Federation::with_followers();
     let row = federation.state.workloads.get_mut(&key()).unwrap();

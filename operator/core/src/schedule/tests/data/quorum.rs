@@ -20,7 +20,8 @@ impl Federation {
         federation
     }
 
-    /// Both followers have joined the set of a database whose primary has acknowledged writes alone.
+    /// Both followers have joined the set of a database whose primary has acknowledged writes
+    /// alone.
     fn with_unsettled_quorum() -> Self {
         let mut federation = Self::with_followers();
         let cluster = json!({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster", "metadata": {"name": "orders"}, "spec": {}});

@@ -21,7 +21,8 @@ impl Federation {
         self.state.steer(self.index, &key(), request).is_ok()
     }
 
-    /// The host has been lost for long enough to stop a workload without patience. Returns the epoch of the loss.
+    /// The host has been lost for long enough to stop a workload without patience. Returns the
+    /// epoch of the loss.
     fn lose_host(&mut self) -> Epoch {
         self.copy("acme-2", 1);
         self.in_ledger(|state| state.suppose_expired(&host()));
@@ -136,7 +137,8 @@ fn the_successor_waits_for_the_patience_and_then_for_the_stop() {
     federation.set_patience(None);
     let mut lessor = Lessor::default();
     lessor.lead(Duration::ZERO, &federation.state, None);
-    // On clocks that are 10 % off, 9 s take 11 s. The lease and the calls that stop the pods take 7.3 s more.
+    // On clocks that are 10 % off, 9 s take 11 s. The lease and the calls that stop the pods take
+    // 7.3 s more.
     for (second, lapse, host) in [
         (10, None, "acme-1"),
         (11, Some(Lapse::Patience), "acme-1"),

@@ -1,4 +1,5 @@
-//! The guards that keep a mistake in the source from the other members. Each stops the captures until a person undoes or confirms it.
+//! The guards that keep a mistake in the source from the other members. Each stops the captures
+//! until a person undoes or confirms it.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +34,9 @@ pub(super) fn restore_command(object: &FederatedWorkload) -> String {
     format!("`kubectl hanse federate {name} -n {namespace} --restore`")
 }
 
-/// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a held source, an administrator sees only
-/// denied pods, and may take the application for dead. An upgrade may rename a `ConfigMap`, which has no `spec`.
+/// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a
+/// held source, an administrator sees only denied pods, and may take the application for dead. An
+/// upgrade may rename a `ConfigMap`, which has no `spec`.
 fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
     let is_active = |object: &&Value| object["spec"]["replicas"] != 0 && object["spec"].is_object();
     let title = |object: &Value| {
@@ -53,7 +55,8 @@ fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
 }
 
 impl Candidate<'_> {
-    /// Fails for a capture that would take something from the other members, or would give them an older version.
+    /// Fails for a capture that would take something from the other members, or would give them an
+    /// older version.
     pub(super) fn check(&self) -> Result<(), Obstacle> {
         let (name, namespace) = (
             self.object.name_any(),
@@ -89,8 +92,9 @@ impl Candidate<'_> {
         Err(Obstacle::new(&cause))
     }
 
-    /// For a workload with data that was made again from the ledger, and so lacks its record of the Secrets' UIDs: a record in which each
-    /// Secret that is newer than the ledger's watermark has an unknown UID.
+    /// For a workload with data that was made again from the ledger, and so lacks its record of the
+    /// Secrets' UIDs: a record in which each Secret that is newer than the ledger's watermark has
+    /// an unknown UID.
     pub(super) fn secrets_recreated_unrecorded(&self) -> Option<BTreeMap<String, String>> {
         let annotations = self.object.annotations();
         let is_unrecorded = [SECRETS_ANNOTATION, CAPTURED_ANNOTATION, CAPTURE_ANNOTATION]
@@ -113,7 +117,8 @@ impl Candidate<'_> {
         self.object.annotations().get(CAPTURED_ANNOTATION) == Some(&hash_of(self.capture))
     }
 
-    /// An object that is made anew in a running source is as new as the application that works on the data.
+    /// An object that is made anew in a running source is as new as the application that works on
+    /// the data.
     fn step_back(&self, is_same: bool) -> Option<String> {
         let earlier = self.earlier?;
         self.watermark.step_back(earlier).or_else(|| {
@@ -125,7 +130,8 @@ impl Candidate<'_> {
         })
     }
 
-    /// A captured object that is gone while a pod names it, or a Secret that has left its release while nothing else has changed.
+    /// A captured object that is gone while a pod names it, or a Secret that has left its release
+    /// while nothing else has changed.
     fn missing_object(&self, is_same: bool) -> Option<String> {
         let spec = &self.object.spec;
         let referenced = serde_json::json!(spec.references);

@@ -14,17 +14,20 @@ use serde_json::Value;
 /// The objects of a first page, as in `kubectl`. An ordinary list so takes one request.
 const PAGE_OBJECTS: u32 = 500;
 
-/// A page that is too large is asked for again with this fraction of its objects, so the fourth request is for one object.
+/// A page that is too large is asked for again with this fraction of its objects, so the fourth
+/// request is for one object.
 const SHRINK_BY: u32 = 8;
 
-/// The memory of one parsed page. The API server stores at most 1.5 MiB for an object, so some objects of that size fit.
+/// The memory of one parsed page. The API server stores at most 1.5 MiB for an object, so some
+/// objects of that size fit.
 const PAGE_BYTES: usize = 8 << 20;
 
 /// The JSON of all pages of one list: the metadata of some 10,000 pods, at 6 KiB each.
 const LIST_BYTES: usize = 64 << 20;
 
-/// The memory of the objects that one capture keeps. A workload has at most 900 KiB of manifests, which take up to 25 times that as
-/// parsed live objects. Eight captures at once, each with a page, so hold half of an operator's default 512 MiB.
+/// The memory of the objects that one capture keeps. A workload has at most 900 KiB of manifests,
+/// which take up to 25 times that as parsed live objects. Eight captures at once, each with a page,
+/// so hold half of an operator's default 512 MiB.
 const CAPTURE_BYTES: usize = 24 << 20;
 
 /// A parsed object with fields has a node for 11 keys of 24 bytes and 11 values of 32 bytes.
@@ -33,7 +36,8 @@ const OBJECT_BYTES: usize = 640;
 /// A further field or item has a key, a value and the smallest allocation for a string.
 const VALUE_BYTES: usize = 24 + 32 + 16;
 
-/// An estimate of the memory that `json` takes once it is parsed. Small values take many times their text.
+/// An estimate of the memory that `json` takes once it is parsed. Small values take many times
+/// their text.
 fn parsed_bytes(json: &[u8]) -> usize {
     let (mut bytes, mut is_quoted, mut is_escaped) = (json.len(), false, false);
     for (index, byte) in json.iter().enumerate() {
@@ -176,7 +180,8 @@ mod tests {
         assert_eq!(fits, [true, true, true, false]);
     }
 
-    /// The number of visited objects and the limit of each request, for `count` objects with `bytes` of data each.
+    /// The number of visited objects and the limit of each request, for `count` objects with
+    /// `bytes` of data each.
     async fn list(count: usize, bytes: usize) -> (usize, Vec<usize>) {
         let limits = Arc::new(Mutex::new(Vec::new()));
         let asked = limits.clone();

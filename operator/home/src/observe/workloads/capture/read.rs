@@ -61,7 +61,8 @@ impl From<CallError> for Obstacle {
     }
 }
 
-/// The objects to capture, the title of each object that stays in the source, and the age of Helm's newest record.
+/// The objects to capture, the title of each object that stays in the source, and the age of Helm's
+/// newest record.
 pub(super) async fn read_selection(
     application: Application<'_>,
     survey: &mut Survey,
@@ -185,7 +186,8 @@ async fn add_selected(
     Ok(())
 }
 
-/// The UIDs of the custom objects that have made pods or claims in the namespace, directly or through other objects.
+/// The UIDs of the custom objects that have made pods or claims in the namespace, directly or
+/// through other objects.
 async fn owners_of_pods_and_claims(
     application: Application<'_>,
     survey: &Survey,
@@ -232,8 +234,8 @@ fn metadata_of<'a>(application: Application<'a>, resource: &'a ApiResource) -> L
     }
 }
 
-/// Helm judges a release by this record alone: a killed upgrade leaves its pending record behind. Helm may store its records elsewhere
-/// than in Secrets.
+/// Helm judges a release by this record alone: a killed upgrade leaves its pending record behind.
+/// Helm may store its records elsewhere than in Secrets.
 pub(super) async fn newest_record(
     client: &Client,
     namespace: &str,

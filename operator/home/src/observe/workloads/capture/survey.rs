@@ -32,11 +32,12 @@ const SURVEY_EVERY: Duration = Duration::from_mins(1);
 /// A record is a Secret of at most 1 MiB, and text shrinks to about a tenth.
 const MAX_RECORD_BYTES: u64 = 16 << 20;
 
-/// The parser holds a whole document, at up to two events of 128 bytes for each mark of YAML's structure: 25 MiB. A CRD of 1 MiB has
-/// about half as many marks.
+/// The parser holds a whole document, at up to two events of 128 bytes for each mark of YAML's
+/// structure: 25 MiB. A CRD of 1 MiB has about half as many marks.
 const MAX_DOCUMENT_MARKS: usize = 100_000;
 
-/// Each alias may make the parser pass over its document again. This many steps take about a second.
+/// Each alias may make the parser pass over its document again. This many steps take about a
+/// second.
 const MAX_ALIAS_STEPS: usize = 100_000_000;
 
 /// Sixteen times the manifests of a workload.
@@ -51,7 +52,8 @@ pub(super) struct Application<'a> {
     pub(super) client: &'a Client,
     pub(super) namespace: &'a str,
     pub(super) source: &'a Source,
-    /// Whether the federation is at level 5, from which on a capture takes all kinds and all replicas.
+    /// Whether the federation is at level 5, from which on a capture takes all kinds and all
+    /// replicas.
     pub(super) is_whole: bool,
     /// Whether the data driver copies a `Cluster` of `CloudNativePG`.
     pub(super) has_database: bool,
@@ -90,7 +92,8 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// `record` is Helm's newest record of the release. It also names the kinds that the operator may not list.
+    /// `record` is Helm's newest record of the release. It also names the kinds that the operator
+    /// may not list.
     pub(super) async fn refresh(
         &mut self,
         application: Application<'_>,
@@ -222,7 +225,8 @@ fn is_of_level_4(resource: &ApiResource) -> bool {
         .any(|(group, _, kind)| resource.group == *group && resource.kind == *kind)
 }
 
-/// The kinds of level 4 are always listed, so that a missing right stops the captures and drops no object.
+/// The kinds of level 4 are always listed, so that a missing right stops the captures and drops no
+/// object.
 fn taken_kinds(served: &[ServedKind], is_whole: bool) -> Vec<ApiResource> {
     let known = KINDS.map(|(group, version, kind)| {
         ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
@@ -243,8 +247,8 @@ pub(super) fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
     object
 }
 
-/// The objects of a release without its hooks, each with only its kind and its names; `None` for a record beyond the bounds.
-/// Helm stores JSON, compressed with gzip and encoded in base64.
+/// The objects of a release without its hooks, each with only its kind and its names; `None` for a
+/// record beyond the bounds. Helm stores JSON, compressed with gzip and encoded in base64.
 fn rendered_objects(record: &Secret) -> Option<Vec<Value>> {
     #[derive(Deserialize)]
     struct Release {
@@ -284,7 +288,8 @@ struct Names {
     namespace: Option<Name>,
 }
 
-/// The fields of a rendered object that a survey reads. The parser builds no value for any other field.
+/// The fields of a rendered object that a survey reads. The parser builds no value for any other
+/// field.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Head<Items> {

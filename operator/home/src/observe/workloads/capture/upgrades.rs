@@ -1,5 +1,6 @@
-//! Records in the ledger that Helm upgrades a source with data, until the new version is captured. A hook may migrate the data at once, and
-//! the copies go on. So a failover in that time starts the old code on migrated data, and the status has to say so without the source.
+//! Records in the ledger that Helm upgrades a source with data, until the new version is captured.
+//! A hook may migrate the data at once, and the copies go on. So a failover in that time starts the
+//! old code on migrated data, and the status has to say so without the source.
 
 use std::time::Duration;
 
@@ -29,8 +30,9 @@ use super::{
 
 const DECIDED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Whether a hook of a revision with this status may migrate the primary's data. A held source starts no hook, but its upgrade or
-/// rollback has begun before the hold, because the hold denies them.
+/// Whether a hook of a revision with this status may migrate the primary's data. A held source
+/// starts no hook, but its upgrade or rollback has begun before the hold, because the hold denies
+/// them.
 fn may_migrate(status: &str, is_held: bool) -> bool {
     match status {
         "pending-install" => !is_held,
@@ -124,7 +126,8 @@ impl Observer<'_> {
         }
     }
 
-    /// To be called once the workload has the source's version. A new source ends the upgrade of a former source only by running Helm.
+    /// To be called once the workload has the source's version. A new source ends the upgrade of a
+    /// former source only by running Helm.
     pub(super) async fn end_upgrade(&self, key: &ObjectKey, source: &Source) {
         let Some((workload, Some(upgrade))) = self.recorded_upgrade(key) else {
             return;

@@ -1,11 +1,13 @@
-//! The second stage of [`decide`](super::decide): the rules for an object that a `GitOps` controller applies.
+//! The second stage of [`decide`](super::decide): the rules for an object that a `GitOps`
+//! controller applies.
 
 use hanse_core::{id::Generation, slice::OwnedWorkload, workload::WorkloadSpec};
 
 use super::{Decision, Facts, Plan, Written, propose};
 use crate::observe::workloads::gitops::{Action, Divergence, Standing, Turn, Version};
 
-/// Replaces each decision that would rewrite or delete a `GitOps` object, or propose its edit out of turn.
+/// Replaces each decision that would rewrite or delete a `GitOps` object, or propose its edit out
+/// of turn.
 pub(super) fn plan(facts: &Facts<'_>, decision: Decision) -> Plan {
     let owned = facts.view.owned.filter(|row| !row.removed);
     match (Applied::of(facts), owned) {
@@ -34,7 +36,8 @@ impl<'a> Applied<'a> {
         })
     }
 
-    /// Keeps the object of a deleted workload, which its controller would create again. A much later commit does create it again.
+    /// Keeps the object of a deleted workload, which its controller would create again. A much
+    /// later commit does create it again.
     fn outlive(&self) -> Plan {
         let leave = |rest| Plan::GitOps(Action::Leave(Divergence::DeletedElsewhere, rest));
         match self.facts.version {

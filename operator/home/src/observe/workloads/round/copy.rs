@@ -19,7 +19,8 @@ use crate::observe::workloads::{
 };
 
 impl Round<'_> {
-    /// Writes the ledger's specification into the object, if the object still has the version that was read.
+    /// Writes the ledger's specification into the object, if the object still has the version that
+    /// was read.
     pub(super) async fn follow(
         &self,
         object: &FederatedWorkload,
@@ -59,7 +60,8 @@ impl Round<'_> {
         self.settle(answer, owned).await
     }
 
-    /// Creates the namespace of a workload, which exists in all clusters of its owner. The operator never removes it.
+    /// Creates the namespace of a workload, which exists in all clusters of its owner. The operator
+    /// never removes it.
     async fn create_namespace(&self) -> Result<(), RoundError> {
         let api: Api<Namespace> = Api::all(self.cluster.client.clone());
         let namespace = Namespace {
@@ -94,9 +96,9 @@ impl Round<'_> {
         }
     }
 
-    /// Remembers the written object and its mark. If the API server stored another spec than it was sent (it drops fields that its CRD
-    /// version does not have), the stored spec counts as unedited. Otherwise two clusters would overwrite each other
-    /// for ever.
+    /// Remembers the written object and its mark. If the API server stored another spec than it was
+    /// sent (it drops fields that its CRD version does not have), the stored spec counts as
+    /// unedited. Otherwise two clusters would overwrite each other for ever.
     async fn settle(
         &self,
         answer: FederatedWorkload,
@@ -150,7 +152,8 @@ impl Round<'_> {
         }
     }
 
-    /// The Event on an object that is written again after it was deleted with its namespace or its definition.
+    /// The Event on an object that is written again after it was deleted with its namespace or its
+    /// definition.
     fn return_event(&self, eviction: Eviction) -> Event {
         let (reason, what) = match eviction {
             Eviction::Namespace => (
@@ -171,11 +174,12 @@ impl Round<'_> {
         }
     }
 
-    /// Deletes the copy of a workload that was removed in another cluster, if the object still has the version that was
-    /// read.
+    /// Deletes the copy of a workload that was removed in another cluster, if the object still has
+    /// the version that was read.
     pub(super) async fn drop_copy(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {
         tracing::info!(workload = %self.key, "the workload was removed in another cluster, deleting its copy");
-        // The file of a copy can be applied again by mistake; the Event tells that user why the object is deleted.
+        // The file of a copy can be applied again by mistake; the Event tells that user why the
+        // object is deleted.
         let event = Event {
             type_: EventType::Normal,
             reason: "DeletedElsewhere".into(),

@@ -1,4 +1,5 @@
-//! Proposes the removal of a deleted workload. The deletion of a source first waits until its application can go on there.
+//! Proposes the removal of a deleted workload. The deletion of a source first waits until its
+//! application can go on there.
 
 use std::time::Duration;
 
@@ -98,7 +99,8 @@ impl Round<'_> {
         }
     }
 
-    /// Whether this cluster is the source, and has none of the application's objects with pods any more.
+    /// Whether this cluster is the source, and has none of the application's objects with pods any
+    /// more.
     async fn has_lost_application(&self, owned: &OwnedWorkload) -> Result<bool, CallError> {
         if !owned.spec.has_source_in(&self.cluster.member) {
             return Ok(false);
@@ -121,7 +123,8 @@ impl Round<'_> {
         Ok(true)
     }
 
-    /// Ends the round of a new workload whose name belongs to a kept copy. The end of that copy starts the next round.
+    /// Ends the round of a new workload whose name belongs to a kept copy. The end of that copy
+    /// starts the next round.
     pub(super) fn await_kept_copy(&self) -> Option<Step> {
         let (member, _) = self.owned?.keepers().next()?;
         let (namespace, name) = (&self.key.namespace, &self.key.name);

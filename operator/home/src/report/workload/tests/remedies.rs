@@ -13,7 +13,8 @@ fn single(manifests: &[Value], data: &Value) -> Value {
     json!({"manifests": manifests, "placement": {"mode": "Single"}, "data": data})
 }
 
-/// The workload that a user has `written`, with its primary in `a` and a follower in `b`. Each has its report in `copies`.
+/// The workload that a user has `written`, with its primary in `a` and a follower in `b`. Each has
+/// its report in `copies`.
 fn running(written: &Value, copies: &[Value; 2]) -> OwnedWorkload {
     let mut owned = workload(
         &[("a", 1, true, READY), ("b", 1, true, READY)],
@@ -177,7 +178,8 @@ fn a_follower_whose_claim_is_deleted_protects_nothing_although_its_last_copy_is_
     );
 }
 
-/// A release that runs in `a`, although Helm has begun an upgrade in its source `b`, which reports this copy.
+/// A release that runs in `a`, although Helm has begun an upgrade in its source `b`, which reports
+/// this copy.
 fn interrupted(copy: Value) -> OwnedWorkload {
     let mut written = single(&[claim("files")], &json!({"driver": "Volumes"}));
     written["source"] = json!({"member": "b", "helmRelease": "web"});

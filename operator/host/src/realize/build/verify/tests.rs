@@ -166,7 +166,8 @@ fn a_leader_cannot_go_back_to_an_earlier_command_of_an_author() {
         "its author 'acme-1' has changed it since: this is command 1, and command 2 was applied here already"
     );
     assert_eq!(applied(1, |_| {}), "verified");
-    // A ledger that continued without the newest commands reuses their sequence numbers, and so does a ledger that was founded anew.
+    // A ledger that continued without the newest commands reuses their sequence numbers, and so
+    // does a ledger that was founded anew.
     let succeeded = |case: &mut Case| {
         let by = case.slice.members.values().next().unwrap().key;
         case.slice.federation.succession = Some(Succession {

@@ -1,8 +1,9 @@
 //! Migrates inventories of format 1, and the marks on their objects.
 //!
-//! Format 1 lists an object by `apiVersion`, kind, namespace and name. Its objects have the workload's name in the label
-//! `hanse.dev/workload`, and no annotation with the workload's key. Only metadata changes, so no pod restarts. The inventory is
-//! written last: an interrupted migration starts again.
+//! Format 1 lists an object by `apiVersion`, kind, namespace and name. Its objects have the
+//! workload's name in the label `hanse.dev/workload`, and no annotation with the workload's key.
+//! Only metadata changes, so no pod restarts. The inventory is written last: an interrupted
+//! migration starts again.
 
 use hanse_core::{
     id::{Epoch, WorkloadKey},
@@ -87,7 +88,8 @@ impl Inventory {
     }
 }
 
-/// Gives the objects and the guest namespace of an inventory the current marks, then stores it in the current format.
+/// Gives the objects and the guest namespace of an inventory the current marks, then stores it in
+/// the current format.
 pub(crate) async fn migrate(
     cluster: &Cluster,
     objects: &Objects,

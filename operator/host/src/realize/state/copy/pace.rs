@@ -12,13 +12,15 @@ const KNOWN_AFTER: Duration = Duration::from_mins(2);
 /// A count of bytes at a time.
 type Reading = (Instant, u64);
 
-/// The rate at which a follower receives data. The measurement covers the last one or two days, or all the time since the first copy or since the count began again.
+/// The rate at which a follower receives data. The measurement covers the last one or two days, or
+/// all the time since the first copy or since the count began again.
 #[derive(Default)]
 pub(super) struct Pace {
     start: Option<Reading>,
     /// The reading that becomes `start` once it is a day old.
     next: Option<Reading>,
-    /// The last reading at which the count has grown. With a later reading, the rate would seem to fall between two copies.
+    /// The last reading at which the count has grown. With a later reading, the rate would seem to
+    /// fall between two copies.
     last: Option<Reading>,
 }
 
@@ -36,7 +38,8 @@ impl Pace {
         self.last = reading;
     }
 
-    /// Returns the daily rate with two significant digits, so that the status changes seldom; 0 until it is known.
+    /// Returns the daily rate with two significant digits, so that the status changes seldom; 0
+    /// until it is known.
     pub(super) fn bytes_per_day(&self) -> u64 {
         let Some(((then, first), (now, last))) = self.start.zip(self.last) else {
             return 0;

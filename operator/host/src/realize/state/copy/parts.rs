@@ -1,4 +1,5 @@
-//! The copy of a workload as a whole. It has one part for each data driver: a database, its volumes, or both.
+//! The copy of a workload as a whole. It has one part for each data driver: a database, its
+//! volumes, or both.
 
 use hanse_core::{
     command::Command,
@@ -22,7 +23,8 @@ impl Watched {
                     .as_ref()
                     .is_some_and(|watched| watched.refuses_writes);
                 let mut watched = Self::new(target);
-                // A failover within this cluster makes the timeline too old, and the token then proves nothing.
+                // A failover within this cluster makes the timeline too old, and the token then
+                // proves nothing.
                 let primary = before.filter(|watched| watched.target.role == Role::Primary);
                 watched.written_timeline = primary.and_then(|primary| primary.written_timeline);
                 watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
@@ -60,7 +62,8 @@ impl Watched {
 }
 
 impl Workloads {
-    /// Records the role of a placement that was just applied. Without a target the copy is no longer polled.
+    /// Records the role of a placement that was just applied. Without a target the copy is no
+    /// longer polled.
     pub(crate) fn learn_copy(&self, key: &WorkloadKey, targets: Vec<Target>) {
         if targets.is_empty() {
             self.with(key, |state| Some(std::mem::take(&mut state.copies)));
@@ -78,7 +81,8 @@ impl Workloads {
         self.copy_added.notify_one();
     }
 
-    /// Forgets a copy in another namespace than `namespace`. PVCs cannot move, so a failover would not use that copy.
+    /// Forgets a copy in another namespace than `namespace`. PVCs cannot move, so a failover would
+    /// not use that copy.
     pub(crate) fn forget_copy_outside(&self, key: &WorkloadKey, namespace: &str) {
         self.with(key, |state| {
             let is_inside = |part: &Watched| part.target.namespace == namespace;
@@ -87,7 +91,8 @@ impl Workloads {
         });
     }
 
-    /// Records the answer to a poll of `asked`, unless the copy has other pods by now. Returns whether the workload needs a round.
+    /// Records the answer to a poll of `asked`, unless the copy has other pods by now. Returns
+    /// whether the workload needs a round.
     pub(crate) fn note_poll(&self, key: &WorkloadKey, asked: &Target, polled: Polled) -> bool {
         let note = |part: &mut Watched| {
             if part.target.namespace == asked.namespace && part.target.selectors == asked.selectors
@@ -100,7 +105,8 @@ impl Workloads {
         self.with_part(key, asked.epoch, asked.driver, note) == Some(true)
     }
 
-    /// Passes the first part of the workload's copy to `visit`. Returns `None` if no copy is polled at this epoch.
+    /// Passes the first part of the workload's copy to `visit`. Returns `None` if no copy is polled
+    /// at this epoch.
     pub(crate) fn with_copy<T>(
         &self,
         key: &WorkloadKey,
@@ -110,7 +116,8 @@ impl Workloads {
         self.with_parts(key, epoch, |parts| visit(parts.first_mut()?))
     }
 
-    /// Passes the part of `driver` to `visit`. Returns `None` if that part is not polled at this epoch.
+    /// Passes the part of `driver` to `visit`. Returns `None` if that part is not polled at this
+    /// epoch.
     pub(super) fn with_part<T>(
         &self,
         key: &WorkloadKey,
@@ -157,7 +164,8 @@ impl Workloads {
         });
     }
 
-    /// Records the startup state of a primary's pods. The next poll reports a start that has failed.
+    /// Records the startup state of a primary's pods. The next poll reports a start that has
+    /// failed.
     pub(crate) fn note_start(&self, key: &WorkloadKey, pods: Pods) {
         self.for_each_part(key, |watched| {
             let pods = match pods {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// The time for which a primary has to be ready. A container without a readiness probe is ready between two crashes.
+/// The time for which a primary has to be ready. A container without a readiness probe is ready
+/// between two crashes.
 const PROVEN_AFTER: Duration = Duration::from_secs(30);
 
 /// The time for the pods of an application to find one another, which may take them some crashes.
@@ -23,7 +24,8 @@ pub(crate) enum Pods {
     Waiting,
 }
 
-/// The startup history of a primary. Each duration counts from the moment at which the primary got its role.
+/// The startup history of a primary. Each duration counts from the moment at which the primary got
+/// its role.
 #[derive(Default)]
 pub(crate) struct Start {
     pods: Pods,

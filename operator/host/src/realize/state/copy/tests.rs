@@ -220,7 +220,8 @@ fn follower_in(namespace: &str, selectors: &[&str]) -> Target {
     }
 }
 
-/// Notes that the pods of `asked` have a new copy, and returns whether the report calls the workload's copy current.
+/// Notes that the pods of `asked` have a new copy, and returns whether the report calls the
+/// workload's copy current.
 fn is_current_after_answer(workloads: &Workloads, key: &WorkloadKey, asked: &Target) -> bool {
     let polled = Polled {
         began: Instant::now(),
