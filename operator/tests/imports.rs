@@ -40,6 +40,11 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
         &[],
         "peer environment identity invitation settings cluster uplink authors seal",
     ),
+    (
+        "mover/src",
+        &[],
+        "listen base wire store files backup follower primary status schedule",
+    ),
     ("src", &[], "ops fence gateway enter run"),
     (
         "host/src",

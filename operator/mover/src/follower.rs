@@ -1,26 +1,39 @@
 //! A follower: it fetches copies and restores them.
 
+pub(crate) mod apply;
+pub(crate) mod loan;
+pub(crate) mod overwrite;
+pub(crate) mod restore;
+pub(crate) mod rewind;
+pub(crate) mod siblings;
+pub(crate) mod transfer;
+
 use std::{sync::Arc, time::SystemTime};
 
 use anyhow::Result;
 
+use self::{
+    apply::Memory,
+    loan::Pin,
+    siblings::{Siblings, Verdict},
+    transfer::transfer,
+};
 use crate::{
     Paths,
-    apply::{self, Memory},
-    gaps::Gaps,
-    identity::{Content, Position},
-    loan::Pin,
-    older::{self, Listed, Reason},
-    orders, overwrite,
-    problem::{self, Cause, contain},
-    rewind,
-    scan::Scan,
-    shadow,
-    siblings::{Siblings, Verdict},
-    state::{Delivery, Received, Round, Staged, Step},
-    store::{Store, archive},
-    transfer::transfer,
-    upkeep, volume,
+    backup::{scan::Scan, shadow},
+    base::{
+        gaps::Gaps,
+        identity::{Content, Position},
+        older::{self, Listed, Reason},
+        orders,
+        problem::{self, Cause, contain},
+    },
+    files::volume,
+    store::{
+        Store, archive,
+        state::{Delivery, Received, Round, Staged, Step},
+        upkeep,
+    },
 };
 
 /// A follower's volumes and store. Most of its errors carry a [`Cause`].

@@ -20,60 +20,18 @@
     reason = "the mover blocks on files in threads of its own and never runs in the simulator"
 )]
 
-mod apply;
-mod arguments;
-mod at_rest;
-mod attributes;
-mod backend;
-mod cache;
-mod capture;
-mod cipher;
-mod content;
-mod disk;
-mod fingerprints;
+mod backup;
+mod base;
+mod files;
 mod follower;
-mod gaps;
-mod gathering;
-mod handshake;
-mod identity;
-mod link;
 pub mod listen;
-mod loan;
-mod local;
-mod mode;
-mod moment;
-mod net;
-mod older;
-mod orders;
-mod overwrite;
-mod pause;
 mod primary;
-mod problem;
-mod protocol;
-mod reader;
-mod remote;
-mod restore;
-mod reuse;
-mod rewind;
-mod role;
-mod scan;
 mod schedule;
-mod shadow;
-mod siblings;
-mod snapshot;
-mod source;
-mod state;
 mod status;
 mod store;
-mod survey;
 #[cfg(test)]
 mod tests;
-mod transfer;
-mod tree;
-mod upkeep;
-mod validation;
-mod volume;
-mod xattrs;
+mod wire;
 
 use std::{
     env,
@@ -86,20 +44,22 @@ use anyhow::{Context, Result};
 use parking_lot::Mutex;
 
 pub use crate::{
-    arguments::{Arguments, Paths, Role},
-    follower::Follower,
-    loan::borrow_copy,
-    pause::{Pausable, obey_pauses},
-    primary::Primary,
-    problem::Cause,
-    rewind::save_database,
-    snapshot::{SnapshotAnswer, SnapshotOrder, reader::read_snapshot},
-    state::Received,
+    base::{
+        arguments::{Arguments, Paths, Role},
+        problem::Cause,
+    },
+    follower::{Follower, loan::borrow_copy, rewind::save_database},
+    primary::{
+        Primary,
+        pause::{Pausable, obey_pauses},
+        snapshot::{SnapshotAnswer, SnapshotOrder, reader::read_snapshot},
+    },
+    store::state::Received,
 };
 use crate::{
-    loan::Lender,
-    rewind::Rewind,
-    siblings::Siblings,
+    base::{problem, role},
+    follower::{loan::Lender, rewind::Rewind, siblings::Siblings},
+    primary::source,
     status::{Age, Status},
 };
 

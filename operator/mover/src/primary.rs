@@ -1,5 +1,11 @@
 //! A primary: it backs its volumes up into the repository of each follower that asks.
 
+pub(crate) mod capture;
+pub(crate) mod gathering;
+pub(crate) mod pause;
+pub(crate) mod snapshot;
+pub(crate) mod source;
+
 use std::{
     net::{SocketAddr, TcpListener, TcpStream},
     sync::Arc,
@@ -11,30 +17,31 @@ use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
 use rustic_core::{Id, ReadSource, TreeId, repofile::SnapshotFile};
 
-use crate::{
-    Paths,
-    at_rest::AtRest,
-    fingerprints::Fingerprints,
-    gaps::Gaps,
+use self::{
     gathering::Gathering,
-    handshake,
-    identity::Position,
-    link::Link,
-    moment::SecondPass,
-    net::{self, Slots},
-    orders,
-    pause::{self, Pause},
-    problem,
-    protocol::{Call, Request},
-    remote::{self, REPLY_PATIENCE},
-    reuse::{Baselines, Reuse},
-    scan::{Scan, Scanned},
-    siblings::{Part, Siblings},
+    pause::Pause,
     snapshot::Snapshots,
     source::{Finished, Source},
-    state::Step,
-    store::archive,
-    volume,
+};
+use crate::{
+    Paths,
+    backup::{
+        at_rest::AtRest,
+        moment::SecondPass,
+        remote::{self, REPLY_PATIENCE},
+        reuse::{Baselines, Reuse},
+        scan::{Scan, Scanned},
+    },
+    base::{gaps::Gaps, identity::Position, orders, problem},
+    files::{fingerprints::Fingerprints, volume},
+    follower::siblings::{Part, Siblings},
+    store::{archive, state::Step},
+    wire::{
+        handshake,
+        link::Link,
+        net::{self, Slots},
+        protocol::{Call, Request},
+    },
 };
 
 /// The maximum number of followers that are served at once. Each follower takes the memory of

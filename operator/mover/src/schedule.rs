@@ -14,15 +14,16 @@ use twox_hash::XxHash3_64;
 
 use crate::{
     Cause, Follower, Paths, Primary,
-    gaps::Gaps,
-    handshake, net, orders,
-    overwrite::AwaitsOwner,
-    pause::MAX_PAUSE,
-    problem,
-    rewind::{self, Rewind},
-    siblings::Siblings,
-    state,
+    base::{gaps::Gaps, orders, problem},
+    follower::{
+        overwrite::AwaitsOwner,
+        rewind::{self, Rewind},
+        siblings::Siblings,
+    },
+    primary::pause::MAX_PAUSE,
     status::{Age, Status},
+    store::state,
+    wire::{handshake, net},
 };
 
 /// The wait after a first failure. It doubles with each further failure.

@@ -1,6 +1,6 @@
 //! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the
 //! copy is the last copy of that handover. `/snapshots` is for the operator's part in
-//! [`crate::snapshot`], and `POST /loan` pins a copy for [`crate::loan`].
+//! [`crate::primary::snapshot`], and `POST /loan` pins a copy for [`crate::follower::loan`].
 
 use std::{
     fmt::Write as _,
@@ -14,10 +14,10 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    loan::Lender,
-    net::{self, Until},
-    older::Listed,
-    snapshot::Snapshots,
+    base::older::Listed,
+    follower::loan::Lender,
+    primary::snapshot::Snapshots,
+    wire::net::{self, Until},
 };
 
 /// The maximum number of open connections: the kubelet, the operator and Prometheus, with ample
@@ -128,7 +128,10 @@ fn pin_copy(status: &Mutex<Status>) -> (&'static str, String) {
     let lender = status.lock().lender.clone();
     match lender.map(|lender| lender.pin_newest()) {
         Some(Ok(as_of_ms)) => ("200 OK", as_of_ms.to_string()),
-        Some(Err(error)) => ("503 Service Unavailable", crate::problem::message(&error)),
+        Some(Err(error)) => (
+            "503 Service Unavailable",
+            crate::base::problem::message(&error),
+        ),
         None => ("409 Conflict", "only a follower lends its copy".to_owned()),
     }
 }

@@ -1,5 +1,13 @@
 //! The store: a restic repository and the state next to it.
 
+pub(crate) mod backend;
+pub(crate) mod cache;
+pub(crate) mod local;
+pub(crate) mod state;
+pub(crate) mod tree;
+pub(crate) mod upkeep;
+pub(crate) mod validation;
+
 use std::path::{Path, PathBuf};
 
 use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, aead::Aead};
@@ -10,12 +18,14 @@ use rustic_core::{
     repofile::{Chunker, ConfigFile, KeyFile, MasterKey, SnapshotFile},
 };
 
-use crate::{
-    backend::{self, Files},
-    handshake::random,
+use self::{
+    backend::Files,
     local::{Local, id_of},
-    problem::{Cause, damaged, of_rustic, of_store},
-    state::{self, State},
+    state::State,
+};
+use crate::{
+    base::problem::{Cause, damaged, of_rustic, of_store},
+    wire::handshake::random,
 };
 
 /// The directory of the repository in the store.

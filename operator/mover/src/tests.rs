@@ -27,7 +27,11 @@ use anyhow::Result;
 use rustic_core::{FileType, Id};
 use tempfile::TempDir;
 
-use crate::{Cause, Follower, Paths, Primary, backend::Files, problem, store::Store};
+use crate::{
+    Cause, Follower, Paths, Primary,
+    base::problem,
+    store::{Store, backend::Files},
+};
 
 /// The time limit of a pause. It is shorter than the real limit, because a test waits for it.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -136,9 +140,12 @@ impl Site {
 
 fn describe(path: &Path) -> String {
     let found = path.symlink_metadata().unwrap();
-    let content = found
-        .is_file()
-        .then(|| (found.nlink(), crate::local::id_of(&fs::read(path).unwrap())));
+    let content = found.is_file().then(|| {
+        (
+            found.nlink(),
+            crate::store::local::id_of(&fs::read(path).unwrap()),
+        )
+    });
     let attributes = (found.uid(), found.gid(), found.mtime(), found.mtime_nsec());
     format!(
         "{:o} {attributes:?} {content:?} {:?}",

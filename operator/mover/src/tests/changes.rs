@@ -12,9 +12,11 @@ use fastrand::Rng;
 
 use super::{Site, pair};
 use crate::{
-    apply::{Memory, apply},
-    gaps::Gaps,
-    transfer::transfer,
+    base::gaps::Gaps,
+    follower::{
+        apply::{Memory, apply},
+        transfer::transfer,
+    },
 };
 
 const FILES: usize = 8;

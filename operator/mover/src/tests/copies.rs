@@ -12,13 +12,14 @@ use std::{
 use rustic_core::FileType;
 
 use super::{Site, cause, noise, pair};
-use crate::{Cause, store::CHUNK_BYTES};
 use crate::{
-    Received,
-    gaps::Gaps,
-    identity::Content,
-    state::{Arriving, State},
-    volume,
+    Cause, Received,
+    base::{gaps::Gaps, identity::Content},
+    files::volume,
+    store::{
+        CHUNK_BYTES,
+        state::{Arriving, State},
+    },
 };
 
 #[test]

@@ -9,7 +9,11 @@ use std::{
 use rustix::fs::{Mode, OFlags, XattrFlags};
 
 use super::{noise, pair};
-use crate::{problem, store::CHUNK_BYTES, survey, tree::MAX_DEPTH, xattrs};
+use crate::{
+    base::{problem, xattrs},
+    files::survey,
+    store::{CHUNK_BYTES, tree::MAX_DEPTH},
+};
 
 #[test]
 fn holes_stay_holes_and_zeroed_blocks_become_holes() {

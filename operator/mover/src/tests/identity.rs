@@ -4,7 +4,7 @@
 use std::{fs, path::Path, process::Command};
 
 use super::{Site, cause, pair};
-use crate::{Cause, problem, source::check_served};
+use crate::{Cause, base::problem, primary::source::check_served};
 
 /// Copies a directory with its attributes, as a snapshot of a volume would.
 fn snapshot(from: &Path, to: &Path) {

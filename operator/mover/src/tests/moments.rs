@@ -14,7 +14,10 @@ use std::{
 use parking_lot::{Condvar, Mutex};
 
 use super::{Site, noise};
-use crate::{Pausable, Primary, pause::obey_pauses_up_to, problem, schedule::until_common_start};
+use crate::{
+    Pausable, Primary, base::problem, primary::pause::obey_pauses_up_to,
+    schedule::until_common_start,
+};
 
 #[derive(Default)]
 struct Pod {

@@ -7,10 +7,12 @@ use rustic_core::{FileType, Id};
 use super::{Site, cause, pair};
 use crate::{
     Cause,
-    gaps::Gaps,
-    older::{self, Listed, Older, Reason, Retention},
-    problem,
-    rewind::{Rewind, rewind},
+    base::{
+        gaps::Gaps,
+        older::{self, Listed, Older, Reason, Retention},
+        problem,
+    },
+    follower::rewind::{Rewind, rewind},
 };
 
 fn kept(site: &Site) -> Vec<(Reason, u64)> {
@@ -212,7 +214,7 @@ fn writes_after_the_start_of_the_successor_wait_for_a_resync() {
         follower
             .copy_once()
             .unwrap_err()
-            .is::<crate::overwrite::AwaitsOwner>()
+            .is::<crate::follower::overwrite::AwaitsOwner>()
     );
     assert_eq!(former.read("only-here"), "acknowledged");
     former.order("discard", "10");
@@ -231,7 +233,7 @@ fn no_automatic_rejoin_replaces_files_that_never_were_a_copy() {
             .follow(&source)
             .copy_once()
             .unwrap_err()
-            .is::<crate::overwrite::AwaitsOwner>()
+            .is::<crate::follower::overwrite::AwaitsOwner>()
     );
     assert_eq!(leftover.read("other"), "application");
 }

@@ -9,8 +9,10 @@ use rustix::fs::XattrFlags;
 use super::{MAX_PAUSE, Site};
 use crate::{
     Primary,
-    rewind::{Rewind, rewind},
-    siblings::Siblings,
+    follower::{
+        rewind::{Rewind, rewind},
+        siblings::Siblings,
+    },
 };
 
 const WITHOUT_MARKERS: &[u8] = include_bytes!("../../../../e2e/releases/0c3f3fe/movers.tar.gz");

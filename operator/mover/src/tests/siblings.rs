@@ -11,10 +11,12 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::{
-    Pausable, pause, role, schedule,
-    siblings::Siblings,
-    source,
-    state::{self, Round},
+    Pausable,
+    base::role,
+    follower::siblings::Siblings,
+    primary::{pause, source},
+    schedule,
+    store::state::{self, Round},
 };
 
 struct Set {

@@ -6,7 +6,7 @@ use std::{net::TcpListener, process::Command, sync::Arc, thread};
 use super::*;
 use crate::{
     SnapshotAnswer,
-    snapshot::{Snapshots, reader},
+    primary::snapshot::{Snapshots, reader},
 };
 
 struct Source {

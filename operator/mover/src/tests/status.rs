@@ -13,7 +13,8 @@ use clap::Parser;
 
 use super::{Site, pair};
 use crate::{
-    Arguments, problem,
+    Arguments,
+    base::problem,
     status::{Status, metrics},
 };
 
