@@ -4,8 +4,16 @@
 //! cluster. So code that holds a specification need not check whether a manifest has a kind or a
 //! replica count fits the mode.
 //!
-//! Each file in `workload/` adds one aspect. Start with `manifest` (one object), `kinds` (the facts
-//! about each kind), `share` (replicas by object) and `check` (validation).
+//! Each file in `workload/` adds one aspect. Start with `manifest` (one object), `share` (replicas
+//! by object) and `check` (validation). Five folders group the other aspects:
+//!
+//! | folder | subject |
+//! |---|---|
+//! | `kinds` | the facts about each kind of object: its wave, its scaling, its health and its removal |
+//! | `pods` | the pods of a workload: their requests, their security and their fences |
+//! | `placement` | the members in which replicas may run, and the times at which they move |
+//! | `traffic` | Services and host names |
+//! | `rollout` | stages, gates and revisions |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,123 +31,88 @@ use crate::{
     selector::{Expression, Toleration},
 };
 
-mod affinity;
-mod audience;
-mod autoscale;
-mod bundle;
 mod check;
 mod check_manifest;
-mod cron;
 mod data;
-mod disruption;
-mod domicile;
 mod edition;
 mod error;
-mod failover;
-mod fencing;
-mod first_process;
 mod format1;
-mod forwarding;
-mod grace;
-mod groups;
 mod guest;
-mod headless;
-mod health;
-mod hooks;
 mod items;
-mod jobs;
 mod kinds;
 mod manifest;
 mod overrides;
-mod parts;
-mod pod_security;
+mod placement;
 mod pods;
-mod preference;
-mod quota;
-mod references;
 mod rename;
-mod requests;
-mod retention;
-mod revisions;
 mod rollout;
-mod routes;
-mod rules;
-mod scale;
 mod scale_path;
 mod sealed;
-mod services;
 mod share;
 mod size;
 mod source;
-mod spread;
-mod surge;
-mod task;
-mod templates;
-mod timetable;
-mod together;
-mod unstoppable;
-mod wave;
+mod traffic;
 
-pub use audience::{Audience, HostOwners, MAX_OWNERS};
-pub use autoscale::Autoscaler;
-pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use data::{Commit, Consistency, DataDriver, DataRules, Rejoin, Retention};
-pub(crate) use disruption::selects_labels;
 pub use error::SpecError;
-pub(crate) use failover::FAILBACK_AFTER;
-pub use failover::{Failover, OnDisconnect, SurgeWhen};
-pub use fencing::{
-    FENCE_POD_VARIABLE, FenceImage, FencedBy, fence_name, has_same_pods, running_fences,
-    with_running_fences, without_fence,
-};
-pub(crate) use fencing::{
-    PAUSED_ANNOTATION, STORE_VOLUME, add_fences, fence_container, fence_users, has_pods_to_spare,
-    is_fence, is_paused, stands_in_for,
-};
-pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
-pub use groups::is_in_every_namespace;
 pub use guest::rename_subjects;
-pub use health::{HealthRule, MAX_HEALTH};
-pub use hooks::{RUN_ON_ANNOTATION, RunOn, STEP_ANNOTATION, Stage};
-pub use jobs::{QUEUE_LABEL, is_under_kueue};
 pub use kinds::Stop;
+pub use kinds::autoscale::Autoscaler;
+pub(crate) use kinds::disruption::selects_labels;
+pub use kinds::groups::is_in_every_namespace;
+pub use kinds::health::{HealthRule, MAX_HEALTH};
+pub use kinds::hooks::{RUN_ON_ANNOTATION, RunOn, STEP_ANNOTATION, Stage};
+pub use kinds::jobs::{QUEUE_LABEL, is_under_kueue};
+pub use kinds::parts::{MAX_PARTS, has_parts, write_parts};
+pub use kinds::references::references;
+pub use kinds::retention::{Departure, EXTERNAL_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION};
+pub use kinds::rules::{
+    Adopt, Conflicts, Keep, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes,
+};
+pub use kinds::scale::{ScalePaths, has_custom_kind};
+pub use kinds::templates::pod_pointers;
+pub use kinds::wave::{LAST_PASSIVE_WAVE, LAST_WAVE, STOP_ANNOTATION, WAVE_ANNOTATION};
 pub(crate) use kinds::{Readiness, Runs};
 pub use manifest::{
     GroupKind, Manifest, ManifestId, SERVER_ANNOTATIONS, SERVER_SET, VersionedKind, Versions,
 };
 pub use overrides::{MAX_OPERATIONS, MAX_OVERRIDES, Override, Which, check_overrides, overridden};
-pub use parts::{MAX_PARTS, has_parts, write_parts};
-pub use pod_security::{Broken, PodSecurity};
-pub use pods::{Demands, EGRESS_ANNOTATION, Pods};
-pub use preference::{
+pub use placement::audience::{Audience, HostOwners, MAX_OWNERS};
+pub use placement::bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
+pub(crate) use placement::failover::FAILBACK_AFTER;
+pub use placement::failover::{Failover, OnDisconnect, SurgeWhen};
+pub use placement::preference::{
     Division, ImagePreference, MAX_MOVES, MAX_PREFERENCES, MAX_WEIGHT, Preference, PricePreference,
     Rebalance, Weight,
 };
-pub use references::references;
+pub use placement::spread::{MAX_SPREAD, Spread};
+pub(crate) use placement::timetable::Slot;
+pub use placement::timetable::{MAX_TIMES, ReplicasAt};
+pub use placement::together::DIVIDE_ANNOTATION;
+pub use pods::fencing::{
+    FENCE_POD_VARIABLE, FenceImage, FencedBy, fence_name, has_same_pods, running_fences,
+    with_running_fences, without_fence,
+};
+pub(crate) use pods::fencing::{
+    PAUSED_ANNOTATION, STORE_VOLUME, add_fences, fence_container, fence_users, has_pods_to_spare,
+    is_fence, is_paused, stands_in_for,
+};
+pub use pods::pod_security::{Broken, PodSecurity};
+#[doc(hidden)]
+pub use pods::unstoppable::unstoppable_container;
+pub use pods::{Demands, EGRESS_ANNOTATION, Pods};
 pub(crate) use rename::NAMESPACE_FILE;
-pub use retention::{Departure, EXTERNAL_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION};
-pub(crate) use revisions::Portion;
-pub use revisions::Revisions;
+pub(crate) use rollout::revisions::Portion;
+pub use rollout::revisions::Revisions;
 pub use rollout::{
     Gates, HostCount, HttpGate, OnFailure, PrometheusGate, RolloutRules, RolloutStage,
 };
-pub use routes::{DEFAULT_TTL, MAX_ROUTES, Route, RoutePolicy, RouteProbe, RouteTarget};
-pub use rules::{
-    Adopt, Conflicts, Keep, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes,
-};
-pub use scale::{ScalePaths, has_custom_kind};
 pub use scale_path::{SCALE_ANNOTATION, ScalePath};
 pub use sealed::{MissingValue, REFERENCE_ANNOTATION, SEAL_ANNOTATION, Sealed, Values};
-pub use services::{ENDPOINTS_ANNOTATION, LocalService};
 pub use share::{ScaleTarget, Share};
-pub use spread::{MAX_SPREAD, Spread};
-pub use templates::pod_pointers;
-pub(crate) use timetable::Slot;
-pub use timetable::{MAX_TIMES, ReplicasAt};
-pub use together::DIVIDE_ANNOTATION;
-#[doc(hidden)]
-pub use unstoppable::unstoppable_container;
-pub use wave::{LAST_PASSIVE_WAVE, LAST_WAVE, STOP_ANNOTATION, WAVE_ANNOTATION};
+pub use traffic::forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
+pub use traffic::routes::{DEFAULT_TTL, MAX_ROUTES, Route, RoutePolicy, RouteProbe, RouteTarget};
+pub use traffic::services::{ENDPOINTS_ANNOTATION, LocalService};
 
 /// The most manifests one workload may carry; the CRD states the same bound.
 pub const MAX_MANIFESTS: usize = 256;

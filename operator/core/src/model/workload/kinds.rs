@@ -1,6 +1,21 @@
 //! The table of known kinds. To teach Hanse a kind, add a row to [`KINDS`] and a line to the test
 //! below.
 
+pub(super) mod autoscale;
+pub(super) mod disruption;
+pub(super) mod groups;
+pub(super) mod health;
+pub(super) mod hooks;
+pub(super) mod jobs;
+pub(super) mod parts;
+pub(super) mod references;
+pub(super) mod retention;
+pub(super) mod rules;
+pub(super) mod scale;
+pub(super) mod task;
+pub(super) mod templates;
+pub(super) mod wave;
+
 use serde::{Deserialize, Serialize};
 
 use super::GroupKind;

@@ -1,12 +1,20 @@
 //! The pods of a workload's share, and their requests.
 
+pub(super) mod fencing;
+pub(super) mod first_process;
+pub(super) mod grace;
+pub(super) mod pod_security;
+pub(super) mod quota;
+pub(super) mod requests;
+pub(super) mod unstoppable;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use super::{
     Manifest, ManifestId, Mode, Runs, ScaleTarget, Share, SpecError, WorkloadSpec,
-    templates::{Template, Templates},
+    kinds::templates::{Template, Templates},
 };
 use crate::{
     capacity::{ImageNumber, PodDemand, Resources, image_number, thousandths},

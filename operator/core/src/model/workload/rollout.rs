@@ -1,6 +1,8 @@
 //! `spec.rollout`: the stages in which a new revision reaches the hosts, and the gates that it has
 //! to pass.
 
+pub(super) mod revisions;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
@@ -257,7 +259,8 @@ impl HttpGate {
             ));
         }
         let may_have_pods = |manifest: &Manifest| {
-            manifest.group_kind().is_custom() || super::services::selects(service, manifest)
+            manifest.group_kind().is_custom()
+                || super::traffic::services::selects(service, manifest)
         };
         (!spec.manifests.iter().any(may_have_pods)).then(|| {
             format!("names {service}, which selects no pod of `manifests`: correct its selector")

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Manifest, Override, WorkloadSpec, revisions::Kept};
+use super::{Manifest, Override, WorkloadSpec, rollout::revisions::Kept};
 use crate::{id::Digest, json::Json};
 
 /// The annotation of a `ConfigMap` whose values are sealed too: `"true"`.
