@@ -37,9 +37,9 @@ use tracing::{info, warn};
 use self::{outbound::Listeners, router::Router};
 use crate::{
     cluster::{
-        agenda::Agenda,
         watched::{Text, Watched},
         watching,
+        work_queue::WorkQueue,
     },
     ops::{
         admin::{self, Admin},
@@ -154,8 +154,8 @@ async fn follow_tables(
 ) {
     tables.completed().await;
     let _ = router.identity.subscribe().wait_for(Option::is_some).await;
-    let agenda = Agenda::new();
-    tables.tell(&agenda);
+    let work_queue = WorkQueue::new();
+    tables.tell(&work_queue);
     let mut changed = tables.keys();
     loop {
         for key in &changed {
@@ -169,7 +169,7 @@ async fn follow_tables(
             }
         }
         readiness.send_replace(Readiness::default());
-        changed = agenda.gather(Duration::ZERO).await;
+        changed = work_queue.gather(Duration::ZERO).await;
     }
 }
 

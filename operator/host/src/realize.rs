@@ -1,7 +1,7 @@
 //! Step 5 of the flow: placements on this member become objects in its cluster.
 //!
 //! ```text
-//!  slice, terms, lease, watches of applied objects ──mark──► agenda ──► one round per workload, at most 16 at once:
+//!  slice, terms, lease, watches of applied objects ──mark──► work queue ──► one round per workload, at most 16 at once:
 //!
 //!    Dereferenced ─► Verified ─► Built ─► Findings ─► report
 //!      (inputs)       (pure)    (pure)    (apply)    (status)

@@ -11,7 +11,7 @@
 //! - [`answers`]: the time of the API server's last response.
 //! - [`active`]: whether this operator acts, or another operator of the same member.
 //! - [`changes`]: signals that objects of a kind have changed.
-//! - [`agenda`]: a work queue by key. [`backlog`]: the length of that queue, so that writes of
+//! - [`work_queue`]: a work queue by key. [`backlog`]: the length of that queue, so that writes of
 //!   statuses do not delay its work.
 //! - [`terms`]: the grants and attributes by which this cluster hosts.
 //! - [`watched`], [`local`]: the objects of one kind, and Hanse's own kinds, each kept up to date
@@ -19,8 +19,6 @@
 
 mod access;
 mod active;
-#[doc(hidden)]
-pub mod agenda;
 mod answers;
 mod backlog;
 mod call;
@@ -42,6 +40,8 @@ mod status;
 pub mod terms;
 #[doc(hidden)]
 pub mod watched;
+#[doc(hidden)]
+pub mod work_queue;
 
 pub use access::Cluster;
 pub use active::Elector;
@@ -68,3 +68,5 @@ pub use self::{
 pub use crate::environment::{Clock, Entropy};
 #[doc(hidden)]
 pub use call::optional;
+#[doc(hidden)]
+pub use work_queue as agenda;

@@ -70,7 +70,7 @@ pub fn run<'a>(
         let tasks = async {
             tokio::join!(
                 watches.keep(&cluster.client, stop),
-                views.follow(&rounds.agenda),
+                views.follow(&rounds.work_queue),
                 Box::pin(rounds.run(stop)),
                 Box::pin(publish::keep(cluster, uplink, &watches, address)),
                 Box::pin(probes::run(cluster, uplink, &watches)),

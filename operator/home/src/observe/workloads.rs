@@ -38,10 +38,10 @@ use hanse_operator_member::{
     authors::Authors,
     cluster::{
         CallError, Cluster,
-        agenda::{Agenda, Next},
         local::WatchedWorkloads,
         optional,
         watched::ObjectKey,
+        work_queue::{Next, WorkQueue},
     },
     identity::KeptMembership,
     uplink::{Uplink, UplinkGone},
@@ -110,12 +110,12 @@ pub(super) async fn run(
     (problems, membership): (&AllProblems, &KeptMembership),
     stop: &CancellationToken,
 ) {
-    let agenda = Agenda::new();
+    let work_queue = WorkQueue::new();
     let listed = async { tokio::join!(objects.completed(), definitions.known()) };
     if stop.run_until_cancelled(listed).await.is_none() {
         return;
     }
-    objects.tell(&agenda);
+    objects.tell(&work_queue);
     let observer = Observer {
         cluster,
         uplink,
@@ -137,19 +137,19 @@ pub(super) async fn run(
             .await
             .is_some()
         {
-            agenda
+            work_queue
                 .work(ROUNDS_AT_ONCE, stop, |key| observer.round(key))
                 .await;
         }
     };
     tokio::join!(
-        stop.run_until_cancelled(observer.guests.mark_released(objects, &agenda)),
+        stop.run_until_cancelled(observer.guests.mark_released(objects, &work_queue)),
         working,
-        observer.mark_changes(&agenda, stop),
-        stop.run_until_cancelled(observer.mark_definitions(&agenda)),
-        stop.run_until_cancelled(observer.mark_shareable(&agenda)),
-        stop.run_until_cancelled(observer.mark_readers(&agenda)),
-        stop.run_until_cancelled(Box::pin(observer.capture_sources(&agenda))),
+        observer.mark_changes(&work_queue, stop),
+        stop.run_until_cancelled(observer.mark_definitions(&work_queue)),
+        stop.run_until_cancelled(observer.mark_shareable(&work_queue)),
+        stop.run_until_cancelled(observer.mark_readers(&work_queue)),
+        stop.run_until_cancelled(Box::pin(observer.capture_sources(&work_queue))),
     );
 }
 
@@ -179,19 +179,19 @@ struct Observer<'a> {
 impl Observer<'_> {
     /// Marks the workloads whose rows differ from the slice before, and the workloads that wait for
     /// a newer slice.
-    async fn mark_changes(&self, agenda: &Agenda<ObjectKey>, stop: &CancellationToken) {
+    async fn mark_changes(&self, work_queue: &WorkQueue<ObjectKey>, stop: &CancellationToken) {
         let mut slices = self.uplink.slice();
         let mut seen: Option<Arc<Slice>> = slices.borrow_and_update().clone();
         let all = seen.iter().flat_map(|slice| slice.workloads.keys());
-        agenda.mark_all(all.map(object_key));
+        work_queue.mark_all(all.map(object_key));
         while let Some(Ok(())) = stop.run_until_cancelled(slices.changed()).await {
             let newest = slices.borrow_and_update().clone();
             match (&seen, &newest) {
                 (Some(seen), Some(newest)) => {
-                    agenda.mark_all(newest.changed_workloads(seen).map(object_key));
-                    self.mark_takeovers(seen, newest, agenda);
-                    self.mark_revocations(seen, newest, agenda);
-                    self.mark_companions(seen, newest, agenda);
+                    work_queue.mark_all(newest.changed_workloads(seen).map(object_key));
+                    self.mark_takeovers(seen, newest, work_queue);
+                    self.mark_revocations(seen, newest, work_queue);
+                    self.mark_companions(seen, newest, work_queue);
                     let key =
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)
@@ -199,23 +199,25 @@ impl Observer<'_> {
                         // The requests and fields that the earlier level ruled out may be proposed
                         // now.
                         self.memories.forget_refused();
-                        agenda.mark_all(self.objects.keys());
+                        work_queue.mark_all(self.objects.keys());
                     }
                 }
-                (None, Some(newest)) => agenda.mark_all(newest.workloads.keys().map(object_key)),
+                (None, Some(newest)) => {
+                    work_queue.mark_all(newest.workloads.keys().map(object_key));
+                }
                 (_, None) => {}
             }
-            agenda.mark_all(self.memories.take_waiting());
+            work_queue.mark_all(self.memories.take_waiting());
             seen = newest;
         }
     }
 
     /// Marks all workloads when custom kinds scale otherwise than before.
-    async fn mark_definitions(&self, agenda: &Agenda<ObjectKey>) {
+    async fn mark_definitions(&self, work_queue: &WorkQueue<ObjectKey>) {
         let mut changes = self.definitions.changes();
         while changes.changed().await.is_ok() {
             if self.definitions.look() {
-                agenda.mark_all(self.objects.keys());
+                work_queue.mark_all(self.objects.keys());
             }
         }
     }

@@ -14,7 +14,7 @@ mod served;
 use std::time::Duration;
 
 use hanse_operator_member::{
-    cluster::{Cluster, agenda::backoff},
+    cluster::{Cluster, work_queue::backoff},
     uplink::Uplink,
 };
 use tokio::time::{Instant, sleep};

@@ -11,7 +11,7 @@ use hanse_core::{
 };
 use hanse_crds::FederatedWorkload;
 use hanse_operator_member::{
-    cluster::{CallError, Cluster, Failures, Local, agenda::Agenda, watched::ObjectKey},
+    cluster::{CallError, Cluster, Failures, Local, watched::ObjectKey, work_queue::WorkQueue},
     uplink::Uplink,
 };
 use kube::Api;
@@ -51,7 +51,7 @@ impl Workloads<'_> {
     /// Writes now and after each change, with a pause before. Ends only with the uplink.
     pub(super) async fn keep(&self) {
         let _ = self.uplink.slice().wait_for(Option::is_some).await;
-        let due = Agenda::new();
+        let due = WorkQueue::new();
         self.local.workloads.tell(&due);
         tokio::select! {
             () = self.follow_slice(&due) => {}
@@ -64,7 +64,7 @@ impl Workloads<'_> {
         }
     }
 
-    async fn follow_slice(&self, due: &Agenda<ObjectKey>) {
+    async fn follow_slice(&self, due: &WorkQueue<ObjectKey>) {
         let mut slices = self.uplink.slice();
         let mut last: Option<Arc<Slice>> = None;
         loop {
@@ -81,7 +81,7 @@ impl Workloads<'_> {
 
     /// Marks all when the quorum is lost or back, and while it is lost whenever this member reports
     /// something else: otherwise that comes back in the slice.
-    async fn follow_quorum(&self, due: &Agenda<ObjectKey>) {
+    async fn follow_quorum(&self, due: &WorkQueue<ObjectKey>) {
         let (mut standing, mut reports) = (self.uplink.standing(), self.uplink.report_changes());
         let mut was_quorate = true;
         loop {
@@ -101,7 +101,7 @@ impl Workloads<'_> {
         }
     }
 
-    async fn write_due(&self, due: &Agenda<ObjectKey>) {
+    async fn write_due(&self, due: &WorkQueue<ObjectKey>) {
         let mut failures = Failures::default();
         loop {
             let keys = Vec::from_iter(due.gather(PACE).await);
@@ -204,7 +204,7 @@ impl Workloads<'_> {
 }
 
 /// Marks what something else is known of than before.
-async fn follow<V: Clone + PartialEq>(notes: &Notes<WorkloadKey, V>, due: &Agenda<ObjectKey>) {
+async fn follow<V: Clone + PartialEq>(notes: &Notes<WorkloadKey, V>, due: &WorkQueue<ObjectKey>) {
     let mut changes = notes.changes();
     let mut last = changes.borrow_and_update().clone();
     while changes.changed().await.is_ok() {

@@ -29,7 +29,7 @@ impl Bundles<'_> {
         };
         // Two workloads that name each other would queue each other for ever.
         if let Some(main) = main_of(key).filter(|main| main_of(main).is_none()) {
-            self.stores.agenda.mark(main);
+            self.stores.work_queue.mark(main);
         }
     }
 

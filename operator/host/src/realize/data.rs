@@ -17,7 +17,7 @@ mod snapshots;
 mod start;
 
 use hanse_core::id::WorkloadKey;
-use hanse_operator_member::cluster::agenda::Agenda;
+use hanse_operator_member::cluster::work_queue::WorkQueue;
 
 pub(super) use self::{
     mover::Orders,
@@ -33,7 +33,7 @@ use super::{
 pub(super) struct Copies<'a> {
     pub(super) stores: &'a Stores<'a>,
     /// The workloads whose chore is due.
-    pub(super) chores: Agenda<WorkloadKey>,
+    pub(super) chores: WorkQueue<WorkloadKey>,
     pub(super) sources: &'a Sources<'a>,
     pub(super) tenures: &'a Tenures<'a>,
 }

@@ -7,7 +7,7 @@ use hanse_core::{
     id::WorkloadKey,
     slice::{AssignedPlacement, Slice},
 };
-use hanse_operator_member::cluster::agenda::Agenda;
+use hanse_operator_member::cluster::work_queue::WorkQueue;
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
@@ -38,7 +38,7 @@ impl Triggers<'_> {
 
     /// Queues all guests at the start, when a policy changes, and when this member is revoked or
     /// attached again.
-    pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
+    pub(super) async fn follow_guests(&self, work_queue: &WorkQueue<WorkloadKey>) {
         let cluster = self.stores.cluster;
         let (terms, ledger) = (self.stores.terms, self.stores.ledger);
         let (mut hosting, mut standing) = (terms.hosting.clone(), self.stores.uplink.standing());
@@ -47,7 +47,7 @@ impl Triggers<'_> {
             let revoked = standing.borrow().revoked;
             let mut keys: Vec<_> = self.stores.inventories.lock().keys().cloned().collect();
             keys.extend(ledger.placed());
-            agenda.mark_all(keys.into_iter().filter(|key| key.owner != cluster.owner));
+            work_queue.mark_all(keys.into_iter().filter(|key| key.owner != cluster.owner));
             let is_open = tokio::select! {
                 biased;
                 changed = hosting.changed() => changed.is_ok(),
@@ -60,7 +60,7 @@ impl Triggers<'_> {
     }
 
     /// Queues the workloads whose placement or removal is new in the slice.
-    pub(super) async fn follow_slice(&self, agenda: &Agenda<WorkloadKey>) {
+    pub(super) async fn follow_slice(&self, work_queue: &WorkQueue<WorkloadKey>) {
         let mut slices = self.stores.uplink.slice();
         slices.mark_changed();
         let mut last: Option<Arc<Slice>> = None;
@@ -76,21 +76,21 @@ impl Triggers<'_> {
             // Workloads that have vanished from the slice are queued too: their round drops their
             // report and deletes nothing.
             if let Some(last) = &last {
-                agenda.mark_all(slice.changed_here(last).cloned());
+                work_queue.mark_all(slice.changed_here(last).cloned());
                 let changed = slice.changed_here(last);
-                agenda.mark_first(changed.filter(|key| is_awaited(last, &slice, key)).cloned());
+                work_queue.mark_first(changed.filter(|key| is_awaited(last, &slice, key)).cloned());
                 self.reporter
                     .forget_departed(&slice, slice.changed_here(last));
             } else {
                 let here = slice.placements.keys().chain(slice.removals.keys());
-                agenda.mark_first(here.cloned());
+                work_queue.mark_first(here.cloned());
             }
             last = Some(slice);
         }
     }
 
     /// Queues all placements when the terms of this cluster change.
-    pub(super) async fn follow_terms(&self, agenda: &Agenda<WorkloadKey>) {
+    pub(super) async fn follow_terms(&self, work_queue: &WorkQueue<WorkloadKey>) {
         let (terms, workloads) = (self.stores.terms, self.stores.workloads);
         let (mut grants, mut attributes) = (terms.grants.clone(), terms.attributes.clone());
         loop {
@@ -102,22 +102,22 @@ impl Triggers<'_> {
                 return;
             }
             workloads.for_each(|_, state| state.record = None);
-            agenda.mark_all(self.stores.ledger.placed());
+            work_queue.mark_all(self.stores.ledger.placed());
         }
     }
 
     /// Queues the workloads whose Services the gateway stops reaching or reaches again, and the
     /// sources whose capture has a new result.
-    pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
+    pub(super) async fn follow_surroundings(&self, work_queue: &WorkQueue<WorkloadKey>) {
         tokio::join!(
-            follow_keys(self.stores.cluster.unreachable.subscribe(), agenda),
-            follow_keys(self.stores.cluster.uncaptured.subscribe(), agenda),
+            follow_keys(self.stores.cluster.unreachable.subscribe(), work_queue),
+            follow_keys(self.stores.cluster.uncaptured.subscribe(), work_queue),
         );
     }
 
     /// Gives the workloads that stop with this member's lease an urgent round when the lease ends,
     /// and when it is held again.
-    pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
+    pub(super) async fn follow_lease(&self, work_queue: &WorkQueue<WorkloadKey>) {
         let mut standing = self.stores.uplink.standing();
         let mut held = false;
         loop {
@@ -129,7 +129,7 @@ impl Triggers<'_> {
                 let singles = inventories
                     .iter()
                     .filter(|(_, inventory)| inventory.stops_with_lease());
-                singles.for_each(|(key, _)| agenda.mark_urgent(key.clone()));
+                singles.for_each(|(key, _)| work_queue.mark_urgent(key.clone()));
             }
             let over = async {
                 match ends.filter(|_| held) {
@@ -169,7 +169,7 @@ fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement
 /// Queues each workload whose entry in `notes` is added, changed or removed.
 async fn follow_keys<T: Clone + PartialEq>(
     mut notes: watch::Receiver<BTreeMap<WorkloadKey, T>>,
-    agenda: &Agenda<WorkloadKey>,
+    work_queue: &WorkQueue<WorkloadKey>,
 ) {
     let mut last = notes.borrow_and_update().clone();
     while notes.changed().await.is_ok() {
@@ -178,7 +178,7 @@ async fn follow_keys<T: Clone + PartialEq>(
             .keys()
             .chain(newest.keys())
             .filter(|key| last.get(key) != newest.get(key));
-        agenda.mark_all(changed.cloned());
+        work_queue.mark_all(changed.cloned());
         last = newest;
     }
 }

@@ -17,7 +17,7 @@ use hanse_core::{
     id::WorkloadKey,
     rollout::{CHECK_EVERY, Reading, Test},
 };
-use hanse_operator_member::cluster::agenda::{Agenda, Next};
+use hanse_operator_member::cluster::work_queue::{Next, WorkQueue};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -31,7 +31,7 @@ pub(super) struct Gates<'a> {
     pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
     /// The workloads under test.
-    pub(super) checks: Agenda<WorkloadKey>,
+    pub(super) checks: WorkQueue<WorkloadKey>,
     pub(super) http: OnceLock<Option<reqwest::Client>>,
 }
 
@@ -82,7 +82,7 @@ impl Gates<'_> {
             Some(needs_round)
         });
         if needs_round == Some(true) {
-            self.stores.agenda.mark(key.clone());
+            self.stores.work_queue.mark(key.clone());
         }
     }
 

@@ -13,7 +13,7 @@ use hanse_core::{
     slice::{AssignedPlacement, Slice},
     workload::ManifestId,
 };
-use hanse_operator_member::{cluster::agenda::Next, uplink::Uplink};
+use hanse_operator_member::{cluster::work_queue::Next, uplink::Uplink};
 use tokio::time::timeout;
 
 use super::objects::{id::ObjectId, inventory::Inventory};

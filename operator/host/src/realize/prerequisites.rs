@@ -12,7 +12,7 @@ use hanse_core::{
     source::{Classes, Prerequisite},
     workload::{GroupKind, Manifest, WorkloadSpec},
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
+use hanse_operator_member::cluster::{CallError, bounded, work_queue::Next};
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, api::ListParams};
 use parking_lot::Mutex;

@@ -17,9 +17,8 @@ use hanse_core::{
     rollout::{MAX_DRILL_SECONDS, Verdict},
 };
 use hanse_operator_member::cluster::{
-    CallError,
-    agenda::{Agenda, Next},
-    bounded, optional,
+    CallError, bounded, optional,
+    work_queue::{Next, WorkQueue},
 };
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
@@ -61,7 +60,7 @@ pub(super) struct Rehearsals<'a> {
     inputs: &'a Inputs<'a>,
     /// The last rehearsal of each workload.
     entries: Mutex<BTreeMap<WorkloadKey, Entry>>,
-    due: Agenda<WorkloadKey>,
+    due: WorkQueue<WorkloadKey>,
     /// Whether a namespace may have outlived its rehearsal.
     needs_sweep: AtomicBool,
 }
@@ -72,7 +71,7 @@ impl<'a> Rehearsals<'a> {
             stores,
             inputs,
             entries: Mutex::default(),
-            due: Agenda::new(),
+            due: WorkQueue::new(),
             needs_sweep: AtomicBool::new(true),
         }
     }

@@ -24,7 +24,7 @@ use hanse_core::{
     statement::Statement,
     workload::Departure,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 use tracing::{info, warn};
 
 use self::waves::{Removed, Terms, remove};

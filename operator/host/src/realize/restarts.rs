@@ -10,7 +10,7 @@ use hanse_core::{
     slice::AssignedPlacement,
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 use kube::api::ListParams;
 use serde_json::Value;
 use tracing::{info, warn};

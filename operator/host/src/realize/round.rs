@@ -13,7 +13,7 @@ use hanse_core::{
     slice::{AssignedPlacement, Slice},
 };
 use hanse_operator_member::{
-    cluster::{CallError, agenda::Next},
+    cluster::{CallError, work_queue::Next},
     seal::SealError,
 };
 use tracing::warn;

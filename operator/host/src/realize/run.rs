@@ -8,8 +8,8 @@ use hanse_operator_member::{
     authors::Authors,
     cluster::{
         Cluster,
-        agenda::{Agenda, Next},
         terms::Terms,
+        work_queue::{Next, WorkQueue},
     },
     identity::KeptMembership,
     seal::Circles,
@@ -62,7 +62,7 @@ pub fn run<'a>(
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let cluster = &super::fence_address::with_cluster_ips(cluster).await;
-        let agenda = &Agenda::new();
+        let work_queue = &WorkQueue::new();
         let objects = &Objects::new(cluster.client.clone());
         let stores = Stores {
             limits: super::objects::limits::KnownLimits::default(),
@@ -73,10 +73,10 @@ pub fn run<'a>(
             ledger: Ledger { uplink },
             terms,
             authors: &Authors::new(membership.clone(), uplink.clone()),
-            agenda,
+            work_queue,
             objects,
-            live: &Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),
-            waits: &Waits::new(cluster.client.clone(), agenda.clone(), stop.clone()),
+            live: &Live::new(cluster.client.clone(), work_queue.clone(), stop.clone()),
+            waits: &Waits::new(cluster.client.clone(), work_queue.clone(), stop.clone()),
             autoscalers: &Autoscalers::default(),
             pods: &PodLists::default(),
             inventories: &Inventories::new(cluster, objects),
@@ -108,7 +108,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
         },
         copies: &Copies {
             stores,
-            chores: Agenda::new(),
+            chores: WorkQueue::new(),
             sources,
             tenures,
         },
@@ -122,7 +122,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
         gates: &Gates {
             stores,
             reporter,
-            checks: Agenda::new(),
+            checks: WorkQueue::new(),
             http: OnceLock::new(),
         },
         prerequisites: &Prerequisites {
@@ -154,7 +154,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
 /// Waits for the first inputs, then runs the rounds and the loops that queue workloads for them.
 async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
-    let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
+    let (cluster, work_queue, live) = (stores.cluster, stores.work_queue, stores.live);
     let triggers = &Triggers { stores, reporter };
     let rehearsals = &Rehearsals::new(stores, rounds.inputs);
     let trials = Trials {
@@ -176,16 +176,16 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
         () = serve_notices(guests, triggers, stop).boxed() => return,
     }
     let round = |key: WorkloadKey| {
-        cluster.backlog.is(agenda.waiting_first());
+        cluster.backlog.is(work_queue.waiting_first());
         async move { guests.with_notice(&key, Box::pin(rounds.run(&key))).await }
     };
     tokio::join!(
-        agenda.work(ROUNDS, stop, round),
-        stop.run_until_cancelled(triggers.follow_slice(agenda)),
-        stop.run_until_cancelled(triggers.follow_terms(agenda)),
-        stop.run_until_cancelled(triggers.follow_guests(agenda)),
-        stop.run_until_cancelled(triggers.follow_lease(agenda)),
-        stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
+        work_queue.work(ROUNDS, stop, round),
+        stop.run_until_cancelled(triggers.follow_slice(work_queue)),
+        stop.run_until_cancelled(triggers.follow_terms(work_queue)),
+        stop.run_until_cancelled(triggers.follow_guests(work_queue)),
+        stop.run_until_cancelled(triggers.follow_lease(work_queue)),
+        stop.run_until_cancelled(triggers.follow_surroundings(work_queue)),
         stop.run_until_cancelled(trials.answer_trials()),
         stop.run_until_cancelled(answer_inspections(stores, rehearsals).boxed()),
         stop.run_until_cancelled(rehearsals.run(stop).boxed()),
@@ -201,10 +201,10 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
 /// Evicts guests whose notice period has expired, in a process that has no slice, because its
 /// member is cut off or revoked.
 async fn serve_notices(guests: &Guests<'_>, triggers: &Triggers<'_>, stop: &CancellationToken) {
-    let agenda = Agenda::new();
+    let work_queue = WorkQueue::new();
     let round = |key| async move { guests.with_notice(&key, async { Next::Done }).await };
     tokio::join!(
-        agenda.work(ROUNDS, stop, round),
-        triggers.follow_guests(&agenda)
+        work_queue.work(ROUNDS, stop, round),
+        triggers.follow_guests(&work_queue)
     );
 }

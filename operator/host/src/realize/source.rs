@@ -28,7 +28,7 @@ use hanse_core::{
     workload::SOURCE_LABEL,
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::{CallError, Cluster, agenda::Next};
+use hanse_operator_member::cluster::{CallError, Cluster, work_queue::Next};
 use kube::ResourceExt as _;
 use serde_json::json;
 

@@ -18,7 +18,7 @@ use hanse_core::{
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
     traffic::Challenges,
 };
-use hanse_operator_member::{cluster::agenda::Next, identity::OwnMember as _};
+use hanse_operator_member::{cluster::work_queue::Next, identity::OwnMember as _};
 use parking_lot::Mutex;
 use tracing::warn;
 

@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use hanse_operator_member::{
     authors::Authors,
-    cluster::{CallError, Cluster, agenda::Agenda, terms::Terms},
+    cluster::{CallError, Cluster, terms::Terms, work_queue::WorkQueue},
     uplink::Uplink,
 };
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(crate) struct Stores<'a> {
     pub(crate) terms: &'a Terms,
     pub(crate) authors: &'a Authors,
     /// The workloads that need a round.
-    pub(crate) agenda: &'a Agenda<WorkloadKey>,
+    pub(crate) work_queue: &'a WorkQueue<WorkloadKey>,
     pub(crate) objects: &'a Objects,
     pub(crate) live: &'a Live,
     pub(crate) waits: &'a Waits,

@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt as _;
 
-use super::agenda::backoff;
+use super::work_queue::backoff;
 
 /// Runs `task` until it ends without a panic.
 pub async fn restarting<F: Future<Output = ()>>(task: impl Fn() -> F) {

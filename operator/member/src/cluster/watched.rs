@@ -1,9 +1,9 @@
 //! The objects of one kind in the local API server, kept up to date by one watch.
 //!
 //! Input: a watch. Output: [`Watched::get`] returns an object, and each change marks the object on
-//! the agendas that were registered with [`Watched::tell`]. An object that this version cannot read
-//! does not stop the watch: it is kept as unreadable, with the reason. While the API server cannot
-//! be reached the last known objects stay.
+//! the work queues that were registered with [`Watched::tell`]. An object that this version cannot
+//! read does not stop the watch: it is kept as unreadable, with the reason. While the API server
+//! cannot be reached the last known objects stay.
 //!
 //! Absent is not deleted: until [`Watched::completed`], an object that is missing here may exist.
 
@@ -28,7 +28,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{CallError, Failures, agenda::Agenda};
+use super::{CallError, Failures, work_queue::WorkQueue};
 
 /// The namespace (empty for cluster-scoped kinds) and name of an object.
 pub type ObjectKey = (String, String);
@@ -86,7 +86,7 @@ struct Inner<H> {
     /// The revision of the last deletion that the watch delivered. It is read and written under the
     /// lock of `objects`.
     last_deletion: AtomicU64,
-    listeners: Mutex<Vec<Agenda<ObjectKey>>>,
+    listeners: Mutex<Vec<WorkQueue<ObjectKey>>>,
     complete: watch::Sender<bool>,
     /// Counts changes, for readers of all objects.
     version: watch::Sender<u64>,
@@ -171,17 +171,17 @@ impl<K, H: Held<K>> Watched<K, H> {
         self.inner.version.subscribe()
     }
 
-    /// Marks every object on `agenda`, now and whenever it changes.
-    pub fn tell(&self, agenda: &Agenda<ObjectKey>) {
-        agenda.mark_all(self.keys());
-        self.listeners().push(agenda.clone());
+    /// Marks every object on `work_queue`, now and whenever it changes.
+    pub fn tell(&self, work_queue: &WorkQueue<ObjectKey>) {
+        work_queue.mark_all(self.keys());
+        self.listeners().push(work_queue.clone());
     }
 
     fn objects(&self) -> MutexGuard<'_, Objects<H>> {
         self.inner.objects.lock()
     }
 
-    fn listeners(&self) -> MutexGuard<'_, Vec<Agenda<ObjectKey>>> {
+    fn listeners(&self) -> MutexGuard<'_, Vec<WorkQueue<ObjectKey>>> {
         self.inner.listeners.lock()
     }
 

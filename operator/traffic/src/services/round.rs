@@ -17,10 +17,9 @@ use hanse_core::{
 use hanse_crds::names;
 use hanse_operator_member::{
     cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        applying, bounded, optional,
+        CallError, Cluster, applying, bounded, optional,
         watched::{Text, Watched},
+        work_queue::{Next, WorkQueue},
     },
     uplink::Uplink,
 };
@@ -58,7 +57,7 @@ const REST_PER_PORT: Duration = Duration::from_millis(1);
 
 pub(super) struct Rounds<'a> {
     /// The namespaces that need a round.
-    pub(super) agenda: Agenda<String>,
+    pub(super) work_queue: WorkQueue<String>,
     cluster: &'a Cluster,
     uplink: &'a Uplink,
     watches: &'a Watches,
@@ -80,7 +79,7 @@ impl<'a> Rounds<'a> {
         views: &'a Views<'a>,
     ) -> Self {
         Self {
-            agenda: Agenda::new(),
+            work_queue: WorkQueue::new(),
             cluster,
             uplink,
             watches,
@@ -115,7 +114,7 @@ impl<'a> Rounds<'a> {
             }
         };
         tokio::join!(
-            self.agenda.work(ROUNDS, stop, round),
+            self.work_queue.work(ROUNDS, stop, round),
             self.follow_objects(),
             self.follow_callers(),
             self.follow_edits(),
@@ -126,18 +125,18 @@ impl<'a> Rounds<'a> {
     async fn follow_withdrawals(&self) {
         let mut withdrawn = self.cluster.withdrawn.subscribe();
         while withdrawn.changed().await.is_ok() {
-            self.agenda.mark(ALL.to_owned());
+            self.work_queue.mark(ALL.to_owned());
         }
     }
 
     async fn follow_objects(&self) {
-        let (changes, mut gateways) = (Agenda::new(), BTreeMap::new());
+        let (changes, mut gateways) = (WorkQueue::new(), BTreeMap::new());
         self.watches.tell(&changes);
         loop {
             let mut namespaces = BTreeSet::new();
             for (namespace, name) in changes.gather(PACE).await {
                 if namespace == self.watches.namespace {
-                    self.agenda
+                    self.work_queue
                         .mark_all(self.watches.namespace_of(&name).map(str::to_owned));
                 }
                 namespaces.insert(namespace);
@@ -145,11 +144,11 @@ impl<'a> Rounds<'a> {
             if namespaces.contains(&self.watches.namespace) {
                 let now = self.watches.gateway_addresses();
                 if std::mem::replace(&mut gateways, now) != gateways {
-                    self.agenda.mark(ALL.to_owned());
+                    self.work_queue.mark(ALL.to_owned());
                 }
             }
             namespaces.retain(|it| self.views.has(it) || self.watches.has_table(it));
-            self.agenda.mark_all(namespaces);
+            self.work_queue.mark_all(namespaces);
         }
     }
 
@@ -157,7 +156,7 @@ impl<'a> Rounds<'a> {
     /// has a table.
     async fn round(&self, namespace: &str) -> Result<(), CallError> {
         if namespace == ALL {
-            self.agenda.mark_all(self.watches.served_namespaces());
+            self.work_queue.mark_all(self.watches.served_namespaces());
             return Ok(());
         }
         let stored = self.watches.stored_table(namespace);

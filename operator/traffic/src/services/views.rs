@@ -17,7 +17,7 @@ use hanse_core::{
     statement::Statement,
 };
 use hanse_operator_member::{
-    cluster::{Cluster, agenda::Agenda, terms::Terms},
+    cluster::{Cluster, terms::Terms, work_queue::WorkQueue},
     uplink::{Certificates, Confirmations, Uplink},
 };
 use imbl::OrdMap;
@@ -130,7 +130,7 @@ impl<'a> Views<'a> {
     }
 
     /// Marks each namespace whose view changes. Ends only with the uplink.
-    pub(super) async fn follow(&self, agenda: &Agenda<String>) {
+    pub(super) async fn follow(&self, work_queue: &WorkQueue<String>) {
         let (mut slices, mut grants) = (self.uplink.slice(), self.terms.grants.clone());
         let (mut standing, mut was_revoked) = (self.uplink.standing(), false);
         let (mut due, mut certificates) = (Due::default(), Certificates::new(self.uplink));
@@ -138,10 +138,10 @@ impl<'a> Views<'a> {
             let granted = grants.borrow_and_update().clone();
             let slice = slices.borrow_and_update().clone();
             if let Some((slice, granted)) = slice.zip(granted) {
-                self.take(&slice, &granted, &mut due, agenda);
+                self.take(&slice, &granted, &mut due, work_queue);
                 let mut changed = self.believe(&slice, &mut due, &mut certificates);
                 changed.extend(self.expire_departed(&slice));
-                agenda.mark_all(
+                work_queue.mark_all(
                     changed
                         .iter()
                         .filter_map(|it| self.namespace_of(it, &granted)),
@@ -152,7 +152,7 @@ impl<'a> Views<'a> {
                 true = standing.wait_for(move |it| it.revoked != was_revoked).map(|it| it.is_ok()) => {
                     was_revoked = self.uplink.standing().borrow().revoked;
                     due.namespaces = true;
-                    agenda.mark(ALL.to_owned());
+                    work_queue.mark(ALL.to_owned());
                 }
                 changed = slices.changed() => if changed.is_err() { return },
                 Ok(()) = grants.changed() => due.namespaces = true,
@@ -163,7 +163,13 @@ impl<'a> Views<'a> {
     }
 
     /// Notes the rows of `slice` that differ from the last slice.
-    fn take(&self, slice: &Arc<Slice>, grants: &[Grant], due: &mut Due, agenda: &Agenda<String>) {
+    fn take(
+        &self,
+        slice: &Arc<Slice>,
+        grants: &[Grant],
+        due: &mut Due,
+        work_queue: &WorkQueue<String>,
+    ) {
         let mut rows = self.rows.lock();
         let before = rows.told.replace(slice.clone());
         let (exports, peers) = before
@@ -181,7 +187,7 @@ impl<'a> Views<'a> {
         due.namespaces |= before.as_deref().map(own) != Some(own(slice));
         // Whether a stand-in is needed depends on the placements here.
         let moved = before.iter().flat_map(|it| slice.changed_here(it));
-        agenda.mark_all(moved.filter_map(|key| self.namespace_of(&Tenant::of(key), grants)));
+        work_queue.mark_all(moved.filter_map(|key| self.namespace_of(&Tenant::of(key), grants)));
         if std::mem::take(&mut due.namespaces) {
             let mut tenants: Vec<_> = slice.peers.keys().collect();
             // If a grant puts a guest into a namespace that this owner's workloads use too, the
@@ -191,7 +197,7 @@ impl<'a> Views<'a> {
                 .into_iter()
                 .filter_map(|it| Some((self.namespace_of(it, grants)?, it.clone())))
                 .collect();
-            agenda.mark_all(rows.tenants.keys().cloned().chain([ALL.to_owned()]));
+            work_queue.mark_all(rows.tenants.keys().cloned().chain([ALL.to_owned()]));
         }
     }
 
@@ -305,7 +311,7 @@ fn takes_part(slice: &Slice, member: &MemberName) -> bool {
     row.is_some_and(|it| it.lease.is_held() && it.gateway.is_some())
 }
 
-/// On an agenda of namespaces: all namespaces that have objects of the gateway. No namespace has
+/// On a work queue of namespaces: all namespaces that have objects of the gateway. No namespace has
 /// this name.
 pub(super) const ALL: &str = "*";
 

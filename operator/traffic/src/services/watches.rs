@@ -9,9 +9,9 @@ use std::{
 use hanse_core::{gateway::Table, workload::GATEWAY_LABEL};
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
-    agenda::Agenda,
     watched::{ObjectKey, Text, Watched},
     watching,
+    work_queue::WorkQueue,
 };
 use k8s_openapi::api::{
     core::v1::{ConfigMap, Namespace, Pod, Service},
@@ -150,13 +150,13 @@ impl Watches {
         self.own_service.completed().await;
     }
 
-    /// Marks each object on `agenda`, now and whenever it changes.
-    pub(super) fn tell(&self, agenda: &Agenda<ObjectKey>) {
-        self.pods.tell(agenda);
-        self.policies.tell(agenda);
-        self.services.tell(agenda);
-        self.slices.tell(agenda);
-        self.tables.tell(agenda);
+    /// Marks each object on `work_queue`, now and whenever it changes.
+    pub(super) fn tell(&self, work_queue: &WorkQueue<ObjectKey>) {
+        self.pods.tell(work_queue);
+        self.policies.tell(work_queue);
+        self.services.tell(work_queue);
+        self.slices.tell(work_queue);
+        self.tables.tell(work_queue);
     }
 
     /// The addresses of the pods in `namespace`.

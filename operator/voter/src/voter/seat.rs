@@ -16,7 +16,7 @@ use hanse_core::{
     state::{FOUNDER_NODE, Outcome},
 };
 use hanse_operator_member::{
-    cluster::agenda::backoff,
+    cluster::work_queue::backoff,
     environment::Environment,
     identity::{KeptMembership, Membership},
     peer::{

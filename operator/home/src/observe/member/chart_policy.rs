@@ -2,7 +2,7 @@
 //! brings its CRD.
 
 use hanse_crds::HostingPolicy;
-use hanse_operator_member::cluster::{CallError, agenda::backoff, applying, bounded, optional};
+use hanse_operator_member::cluster::{CallError, applying, bounded, optional, work_queue::backoff};
 use kube::{
     Api, Client, ResourceExt as _,
     api::{DeleteParams, Patch},

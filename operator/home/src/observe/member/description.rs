@@ -17,7 +17,7 @@ use hanse_core::{
 };
 use hanse_crds::{Member, MemberSpec};
 use hanse_operator_member::{
-    cluster::{CallError, Cluster, agenda::backoff, bounded, creating, watched::Watched},
+    cluster::{CallError, Cluster, bounded, creating, watched::Watched, work_queue::backoff},
     uplink::Uplink,
 };
 use kube::Api;

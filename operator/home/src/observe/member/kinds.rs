@@ -15,7 +15,7 @@ use hanse_core::{
     workload::{VersionedKind, Versions},
 };
 use hanse_operator_member::{
-    cluster::{CallError, agenda::backoff, bounded},
+    cluster::{CallError, bounded, work_queue::backoff},
     uplink::Uplink,
 };
 use kube::{

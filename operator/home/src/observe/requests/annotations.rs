@@ -8,10 +8,9 @@ use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 use hanse_core::health::bounded;
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
-    CallError,
-    agenda::{Agenda, Next},
-    merging, optional,
+    CallError, merging, optional,
     watched::{Held, ObjectKey, Watched},
+    work_queue::{Next, WorkQueue},
 };
 use kube::{Api, Resource, ResourceExt as _, api::Patch};
 use parking_lot::Mutex;
@@ -74,9 +73,9 @@ pub(super) async fn serve<H: Handler>(
     objects: &Watched<H::Object, impl Held<H::Object>>,
     stop: &CancellationToken,
 ) {
-    let (handler, agenda) = (&handler, Agenda::new());
+    let (handler, work_queue) = (&handler, WorkQueue::new());
     let unanswered = &Mutex::new(BTreeMap::<ObjectKey, Verdicts>::new());
-    objects.tell(&agenda);
+    objects.tell(&work_queue);
     let remembering = |key: ObjectKey| async move {
         let mut verdicts = unanswered.lock().remove(&key).unwrap_or_default();
         let next = round(handler, objects, &key, &mut verdicts).await;
@@ -85,7 +84,7 @@ pub(super) async fn serve<H: Handler>(
         }
         next
     };
-    agenda.work(AT_ONCE, stop, remembering).await;
+    work_queue.work(AT_ONCE, stop, remembering).await;
 }
 
 async fn round<H: Handler>(

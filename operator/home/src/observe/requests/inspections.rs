@@ -18,11 +18,10 @@ use hanse_crds::{
 };
 use hanse_operator_member::{
     cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        merging, optional,
+        CallError, Cluster, merging, optional,
         watched::{ObjectKey, Watched},
         watching,
+        work_queue::{Next, WorkQueue},
     },
     uplink::{INSPECTIONS_AT_ONCE, Uplink},
 };
@@ -83,13 +82,13 @@ pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &C
 
 async fn answer_all<K: Kind>(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
     let objects = Watched::<K>::default();
-    let agenda = Agenda::new();
-    objects.tell(&agenda);
+    let work_queue = WorkQueue::new();
+    objects.tell(&work_queue);
     // The leader answers one question at a time, and the uplink queues only a few.
     let asking = Mutex::new(());
     tokio::join!(
         objects.keep(Api::all(cluster.client.clone()), watching(), stop),
-        agenda.work(INSPECTIONS_AT_ONCE, stop, async |key| {
+        work_queue.work(INSPECTIONS_AT_ONCE, stop, async |key| {
             round(cluster, uplink, &objects, &asking, key)
                 .await
                 .unwrap_or_else(|error| {

@@ -18,11 +18,10 @@ use hanse_core::{
 use hanse_crds::names;
 use hanse_operator_member::{
     cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        merging, optional,
+        CallError, Cluster, merging, optional,
         watched::{ObjectKey, Watched},
         watching,
+        work_queue::{Next, WorkQueue},
     },
     invitation::Invitation,
     peer::Peer,
@@ -56,8 +55,8 @@ enum Answer {
 /// Observes until `stop`.
 pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
     let secrets = Watched::<Secret>::default();
-    let agenda = Agenda::new();
-    secrets.tell(&agenda);
+    let work_queue = WorkQueue::new();
+    secrets.tell(&work_queue);
     let requested = format!(
         "{}={}",
         names::INVITATION_LABEL,
@@ -67,7 +66,7 @@ pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &C
     let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     tokio::join!(
         secrets.keep(api, config, stop),
-        agenda.work(4, stop, |key| round(cluster, uplink, &secrets, key)),
+        work_queue.work(4, stop, |key| round(cluster, uplink, &secrets, key)),
     );
 }
 

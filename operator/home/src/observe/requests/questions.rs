@@ -20,11 +20,10 @@ use hanse_crds::{
 };
 use hanse_operator_member::{
     cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        merging, optional,
+        CallError, Cluster, merging, optional,
         watched::{ObjectKey, Watched},
         watching,
+        work_queue::{Next, WorkQueue},
     },
     identity::OwnMember as _,
     peer::Peers,
@@ -58,14 +57,14 @@ pub(in crate::observe) async fn run(
     stop: &CancellationToken,
 ) {
     let maps = Watched::<ConfigMap>::default();
-    let agenda = Agenda::new();
-    maps.tell(&agenda);
+    let work_queue = WorkQueue::new();
+    maps.tell(&work_queue);
     let asked = format!("{}={}", names::QUESTION_LABEL, names::QUESTION_ASKED);
     let config = watching().labels(&asked);
     let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     tokio::join!(
         maps.keep(api, config, stop),
-        agenda.work(1, stop, |key| round(
+        work_queue.work(1, stop, |key| round(
             cluster,
             uplink,
             peers,

@@ -28,10 +28,9 @@ use hanse_core::{
 };
 use hanse_crds::{DataDriver, FederatedWorkload, PlacementMode};
 use hanse_operator_member::cluster::{
-    Cluster,
-    agenda::{Agenda, Next},
-    bounded, merging, publish_event,
+    Cluster, bounded, merging, publish_event,
     watched::ObjectKey,
+    work_queue::{Next, WorkQueue},
 };
 use kube::{
     Api, Resource as _, ResourceExt as _,
@@ -137,15 +136,15 @@ impl Look {
 
 impl Observer<'_> {
     /// Runs until it is dropped. `rounds` gets each workload whose Secrets have changed.
-    pub(super) async fn capture_sources(&self, rounds: &Agenda<ObjectKey>) {
+    pub(super) async fn capture_sources(&self, rounds: &WorkQueue<ObjectKey>) {
         tokio::join!(
             Box::pin(self.look_at_sources(rounds)),
             Box::pin(self.note_upgrades())
         );
     }
 
-    async fn look_at_sources(&self, rounds: &Agenda<ObjectKey>) {
-        let changed = Agenda::new();
+    async fn look_at_sources(&self, rounds: &WorkQueue<ObjectKey>) {
+        let changed = WorkQueue::new();
         self.objects.tell(&changed);
         let looks = Mutex::new(BTreeMap::<ObjectKey, Look>::new());
         let busy = Mutex::new(BTreeSet::<String>::new());
@@ -203,7 +202,7 @@ impl Observer<'_> {
         object: &FederatedWorkload,
         source: &Source,
         last: Option<Look>,
-        rounds: &Agenda<ObjectKey>,
+        rounds: &WorkQueue<ObjectKey>,
     ) -> Look {
         let key = (object.namespace().unwrap_or_default(), object.name_any());
         let (last, upgrading_since, mut surroundings) = last

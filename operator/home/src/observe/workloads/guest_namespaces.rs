@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use hanse_core::{gateway::Tenant, id::OwnerName};
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
-    agenda::Agenda,
     local::WatchedWorkloads,
     watched::{ObjectKey, Watched},
     watching,
+    work_queue::WorkQueue,
 };
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt as _};
@@ -36,14 +36,14 @@ impl GuestNamespaces {
     pub(super) async fn mark_released(
         &self,
         workloads: &WatchedWorkloads,
-        agenda: &Agenda<ObjectKey>,
+        work_queue: &WorkQueue<ObjectKey>,
     ) {
         let mut changes = self.0.version();
         let mut before = self.0.keys();
         while changes.changed().await.is_ok() {
             let now = self.0.keys();
             for (_, released) in before.difference(&now) {
-                agenda.mark_all(
+                work_queue.mark_all(
                     workloads
                         .keys()
                         .into_iter()

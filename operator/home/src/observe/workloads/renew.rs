@@ -14,8 +14,8 @@ use hanse_core::{
     workload::PlacementRules,
 };
 use hanse_operator_member::cluster::{
-    agenda::{Agenda, Next},
     watched::ObjectKey,
+    work_queue::{Next, WorkQueue},
 };
 use kube::runtime::events::{Event, EventType};
 use tokio::time::Instant;
@@ -47,12 +47,12 @@ fn postponed(round: &Round<'_>, pause: Option<Duration>) -> Option<Step> {
 
 impl Observer<'_> {
     /// Marks the workloads of a namespace whose shareable objects change.
-    pub(super) async fn mark_shareable(&self, agenda: &Agenda<ObjectKey>) {
-        let changed = Agenda::new();
+    pub(super) async fn mark_shareable(&self, work_queue: &WorkQueue<ObjectKey>) {
+        let changed = WorkQueue::new();
         self.sealing.shareable.tell(&changed);
         loop {
             let objects = changed.gather(Duration::ZERO).await;
-            agenda.mark_all(
+            work_queue.mark_all(
                 self.objects
                     .keys()
                     .into_iter()
@@ -62,12 +62,12 @@ impl Observer<'_> {
     }
 
     /// Marks the workloads whose readers change.
-    pub(super) async fn mark_readers(&self, agenda: &Agenda<ObjectKey>) {
+    pub(super) async fn mark_readers(&self, work_queue: &WorkQueue<ObjectKey>) {
         let mut changes = self.readers.changes();
         let mut last = changes.borrow_and_update().clone();
         while changes.changed().await.is_ok() {
             let newest = changes.borrow_and_update().clone();
-            agenda.mark_all(changed_keys(&last, &newest).map(object_key));
+            work_queue.mark_all(changed_keys(&last, &newest).map(object_key));
             last = newest;
         }
     }
@@ -128,7 +128,7 @@ impl Observer<'_> {
         &self,
         seen: &Slice,
         newest: &Slice,
-        agenda: &Agenda<ObjectKey>,
+        work_queue: &WorkQueue<ObjectKey>,
     ) {
         let is_revoked = |slice: &Slice, member: &MemberName| {
             let row = slice.members.get(member);
@@ -137,13 +137,18 @@ impl Observer<'_> {
         if changed_keys(&seen.members, &newest.members)
             .any(|member| is_revoked(newest, member) && !is_revoked(seen, member))
         {
-            agenda.mark_all(self.objects.keys());
+            work_queue.mark_all(self.objects.keys());
         }
     }
 
     /// Marks the companions of each edited main workload, and all companions when another cluster
     /// of this owner loses its lease.
-    pub(super) fn mark_companions(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
+    pub(super) fn mark_companions(
+        &self,
+        seen: &Slice,
+        newest: &Slice,
+        work_queue: &WorkQueue<ObjectKey>,
+    ) {
         let is_held = |slice: &Slice, member: &MemberName| {
             let row = slice.members.get(member);
             row.is_some_and(|row| {
@@ -168,7 +173,7 @@ impl Observer<'_> {
             .flatten()
             .collect();
         if !companions.is_empty() {
-            agenda.mark_all(companions.iter().map(object_key));
+            work_queue.mark_all(companions.iter().map(object_key));
         }
     }
 

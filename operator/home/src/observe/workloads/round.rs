@@ -14,8 +14,8 @@ use hanse_core::{
 use hanse_crds::{FederatedWorkload, names};
 use hanse_operator_member::{
     cluster::{
-        CallError, Cluster, agenda::Next, local::WatchedWorkloads, merging, optional,
-        watched::ObjectKey,
+        CallError, Cluster, local::WatchedWorkloads, merging, optional, watched::ObjectKey,
+        work_queue::Next,
     },
     seal::SealError,
     uplink::{Uplink, UplinkGone},

@@ -10,9 +10,9 @@ use hanse_core::{
 };
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
-    agenda::Agenda,
     watched::{ObjectKey, Watched},
     watching,
+    work_queue::WorkQueue,
 };
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client};
@@ -40,10 +40,10 @@ impl Shareable {
         tokio::join!(secrets, maps);
     }
 
-    /// Marks each object on `agenda` whenever it changes.
-    pub(super) fn tell(&self, agenda: &Agenda<ObjectKey>) {
-        self.secrets.tell(agenda);
-        self.maps.tell(agenda);
+    /// Marks each object on `work_queue` whenever it changes.
+    pub(super) fn tell(&self, work_queue: &WorkQueue<ObjectKey>) {
+        self.secrets.tell(work_queue);
+        self.maps.tell(work_queue);
     }
 
     fn captured_secret(&self, workload: &WorkloadKey, name: &str) -> Option<Value> {

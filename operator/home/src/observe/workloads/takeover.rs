@@ -7,8 +7,8 @@ use hanse_core::{
 };
 use hanse_crds::FederatedWorkload;
 use hanse_operator_member::cluster::{
-    agenda::{Agenda, Next},
     watched::ObjectKey,
+    work_queue::{Next, WorkQueue},
 };
 use serde_json::json;
 use tokio::time::Instant;
@@ -23,7 +23,12 @@ use super::{
 
 impl Observer<'_> {
     /// Marks the diverged objects when a lease of one of this owner's members changes.
-    pub(super) fn mark_takeovers(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
+    pub(super) fn mark_takeovers(
+        &self,
+        seen: &Slice,
+        newest: &Slice,
+        work_queue: &WorkQueue<ObjectKey>,
+    ) {
         let is_held = |slice: &Slice, name| {
             let row = slice.members.get(name);
             row.is_some_and(|row| row.owner == self.cluster.owner && row.lease.is_held())
@@ -32,7 +37,7 @@ impl Observer<'_> {
             .any(|member| is_held(seen, member) != is_held(newest, member))
         {
             let diverged = self.divergences.changes().borrow().clone();
-            agenda.mark_all(diverged.keys().map(object_key));
+            work_queue.mark_all(diverged.keys().map(object_key));
         }
     }
 

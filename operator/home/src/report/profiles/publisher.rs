@@ -5,11 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use hanse_operator_member::{
     cluster::{
-        CALL_TIMEOUT, CallError, Cluster,
-        agenda::{Agenda, Next},
-        bounded, creating,
+        CALL_TIMEOUT, CallError, Cluster, bounded, creating,
         watched::{ObjectKey, Watched},
         watching,
+        work_queue::{Next, WorkQueue},
     },
     uplink::Uplink,
 };
@@ -56,7 +55,7 @@ struct Publisher<'a> {
     /// One entry per member. `None` until the members are known: until then nothing is written or
     /// deleted.
     wanted: Mutex<Option<BTreeMap<String, Profile>>>,
-    agenda: Agenda<ObjectKey>,
+    work_queue: WorkQueue<ObjectKey>,
     refused: Refused,
 }
 
@@ -74,7 +73,7 @@ pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, resource: &ApiResour
         owner,
         stored: Watched::default(),
         wanted: Mutex::default(),
-        agenda: Agenda::new(),
+        work_queue: WorkQueue::new(),
         refused: Refused::default(),
     };
     // kube's watcher logs a warning for each 403, and this list does not.
@@ -82,14 +81,14 @@ pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, resource: &ApiResour
     if let Err(error) = bounded(publisher.api.list(&first)).await {
         return error;
     }
-    publisher.stored.tell(&publisher.agenda);
+    publisher.stored.tell(&publisher.work_queue);
     // The first error ends the publisher, so there is room for no second error.
     let (forbid, mut forbidden) = mpsc::channel(1);
     let working = async {
         publisher.stored.completed().await;
         let never = CancellationToken::new();
         let rounds = publisher
-            .agenda
+            .work_queue
             .work(WRITERS, &never, |key| publisher.round(key, &forbid));
         tokio::join!(publisher.follow(uplink), rounds);
         std::future::pending().await
@@ -135,13 +134,13 @@ impl Publisher<'_> {
     fn want(&self, new: BTreeMap<String, Profile>) {
         let mut wanted = self.wanted.lock();
         let old = wanted.take().unwrap_or_else(|| {
-            self.agenda.mark_all(self.stored.keys());
+            self.work_queue.mark_all(self.stored.keys());
             BTreeMap::new()
         });
         let names = old.keys().chain(new.keys());
         let changed = names.filter(|name| old.get(*name) != new.get(*name));
         let namespace = &self.cluster.namespace;
-        self.agenda
+        self.work_queue
             .mark_all(changed.map(|name| (namespace.clone(), name.clone())));
         self.refused.keep(|name| new.contains_key(name));
         *wanted = Some(new);

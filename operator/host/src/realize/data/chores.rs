@@ -3,7 +3,7 @@
 use std::{sync::LazyLock, time::Duration};
 
 use hanse_core::id::WorkloadKey;
-use hanse_operator_member::cluster::{CallError, agenda::Next, applying};
+use hanse_operator_member::cluster::{CallError, applying, work_queue::Next};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;

@@ -2,7 +2,7 @@
 //! it takes no more writes.
 
 use hanse_core::{id::WorkloadKey, state::Removal};
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 
 use super::Copies;
 use crate::realize::{ledger::LOOK_AGAIN, remove::waves::ends};

@@ -13,7 +13,7 @@ use hanse_core::{
     },
     id::{Digest, WorkloadKey},
 };
-use hanse_operator_member::cluster::agenda::Next;
+use hanse_operator_member::cluster::work_queue::Next;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ListParams;
 use serde_json::{Value, json};

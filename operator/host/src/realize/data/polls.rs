@@ -105,7 +105,7 @@ impl Copies<'_> {
         self.stores.workloads.for_each(|key, state| {
             for watched in &mut state.copies {
                 if watched.is_asked && watched.report(Instant::now()) {
-                    self.stores.agenda.mark(key.clone());
+                    self.stores.work_queue.mark(key.clone());
                 }
                 if polls.len() < room && watched.is_due() {
                     watched.is_asked = true;
@@ -131,7 +131,7 @@ impl Copies<'_> {
             answer: self.ask_pods(http, &poll).await,
         };
         if workloads.note_poll(&poll.key, &poll.target, polled) {
-            self.stores.agenda.mark(poll.key);
+            self.stores.work_queue.mark(poll.key);
         }
     }
 

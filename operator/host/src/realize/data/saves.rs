@@ -7,7 +7,7 @@ use hanse_core::{
     data::{CopyReport, SavedDatabase},
     id::WorkloadKey,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
+use hanse_operator_member::cluster::{CallError, bounded, work_queue::Next};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, api::ListParams};
 use serde_json::json;
@@ -44,7 +44,7 @@ impl Copies<'_> {
             is_ordered.then(|| progress.report.replace(report.clone()) != Some(report))
         });
         if has_changed == Some(true) {
-            self.stores.agenda.mark(key.clone());
+            self.stores.work_queue.mark(key.clone());
         }
         next
     }

@@ -15,7 +15,7 @@ use hanse_core::{
     workload::DataDriver,
 };
 use hanse_mover::{SnapshotAnswer, SnapshotOrder};
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 use kube::{
     api::{DynamicObject, ListParams},
     core::ObjectMeta,

@@ -10,7 +10,7 @@ use hanse_core::{
     grant::{Notice, Stay},
     id::WorkloadKey,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 use tracing::{info, warn};
 
 use super::{Guests, evict::Scope};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hanse_core::{
     command::Command, id::WorkloadKey, slice::AssignedPlacement, workload::ScalePath,
 };
-use hanse_operator_member::cluster::{CallError, Cluster, agenda::backoff};
+use hanse_operator_member::cluster::{CallError, Cluster, work_queue::backoff};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::OnceCell, time::sleep};
 use tracing::warn;

@@ -17,9 +17,8 @@ use hanse_core::{
 };
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
-    Failures,
-    agenda::{Agenda, backoff},
-    optional, restarting, watching,
+    Failures, optional, restarting, watching,
+    work_queue::{WorkQueue, backoff},
 };
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
@@ -43,7 +42,7 @@ use super::{
 #[derive(Clone)]
 pub(crate) struct Live {
     client: Client,
-    agenda: Agenda<WorkloadKey>,
+    work_queue: WorkQueue<WorkloadKey>,
     objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, State)>>>,
     watched: Arc<Mutex<BTreeSet<GroupKind>>>,
     /// The objects that were seen to have completed or failed. A Job's TTL can delete it before a
@@ -123,12 +122,12 @@ impl Seen {
 impl Live {
     pub(crate) fn new(
         client: Client,
-        agenda: Agenda<WorkloadKey>,
+        work_queue: WorkQueue<WorkloadKey>,
         stop: CancellationToken,
     ) -> Self {
         Self {
             client,
-            agenda,
+            work_queue,
             objects: Arc::default(),
             watched: Arc::default(),
             ended: Arc::default(),
@@ -174,7 +173,7 @@ impl Live {
     /// Queues a round for the workload of an object.
     pub(crate) fn mark(&self, id: &ObjectId) {
         if let Some((key, _)) = self.objects.lock().get(id) {
-            self.agenda.mark(key.clone());
+            self.work_queue.mark(key.clone());
         }
     }
 
@@ -274,7 +273,7 @@ impl Live {
         let key = workload_of(&object.metadata).or_else(observer)?;
         let value = light(typed(kind, version, object));
         if self.store(&id, &key, &value, Origin::Watch) {
-            self.agenda.mark(key);
+            self.work_queue.mark(key);
         }
         Some(id)
     }
@@ -322,7 +321,7 @@ impl Live {
             State::Present(known) if last.is_some_and(|last| known.is_newer(last)) => {}
             State::Present(_) => {
                 *object = State::Gone(revision);
-                self.agenda.mark(key.clone());
+                self.work_queue.mark(key.clone());
             }
             State::Gone(deletion) => *deletion = revision.or(*deletion),
         }
@@ -382,7 +381,7 @@ mod tests {
     async fn a_late_answer_does_not_revive_a_deleted_object() {
         let unused = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
         let client = Client::try_from(unused).unwrap();
-        let live = Live::new(client, Agenda::new(), CancellationToken::new());
+        let live = Live::new(client, WorkQueue::new(), CancellationToken::new());
         let key: WorkloadKey = "acme/shop/web".parse().unwrap();
         let id = ObjectId {
             group: "apps".to_owned(),

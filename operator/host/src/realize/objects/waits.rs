@@ -14,9 +14,8 @@ use std::{
 use futures::{StreamExt, pin_mut};
 use hanse_core::{id::WorkloadKey, workload::GroupKind};
 use hanse_operator_member::cluster::{
-    CallError,
-    agenda::{Agenda, backoff},
-    changes, restarting,
+    CallError, changes, restarting,
+    work_queue::{WorkQueue, backoff},
 };
 use kube::Client;
 use parking_lot::Mutex;
@@ -37,7 +36,7 @@ pub(crate) type Watch = (GroupKind, String);
 #[derive(Clone)]
 pub(crate) struct Waits {
     client: Client,
-    agenda: Agenda<WorkloadKey>,
+    work_queue: WorkQueue<WorkloadKey>,
     stop: CancellationToken,
     waiting: Arc<Mutex<BTreeMap<Watch, Waiting>>>,
 }
@@ -50,12 +49,12 @@ struct Waiting {
 impl Waits {
     pub(crate) fn new(
         client: Client,
-        agenda: Agenda<WorkloadKey>,
+        work_queue: WorkQueue<WorkloadKey>,
         stop: CancellationToken,
     ) -> Self {
         Self {
             client,
-            agenda,
+            work_queue,
             stop,
             waiting: Arc::default(),
         }
@@ -111,7 +110,7 @@ impl Waits {
                 Some(wait) => wait.workloads.clone(),
                 None => return,
             };
-            self.agenda.mark_all(workloads);
+            self.work_queue.mark_all(workloads);
         }
     }
 }

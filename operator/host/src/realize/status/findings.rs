@@ -9,7 +9,7 @@ use hanse_core::{
     slice::{PlacementPhase, PlacementReport},
     workload::GroupKind,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::{CallError, work_queue::Next};
 
 use crate::realize::objects::{
     id::ObjectId,

@@ -192,7 +192,7 @@ impl Rounds<'_> {
                     dependents.selecting.clone(),
                 )
             };
-            self.agenda.mark_all(selecting);
+            self.work_queue.mark_all(selecting);
             let text = json!(is_needed.then(|| self.callers())).to_string();
             let mut result = Ok(());
             if written.as_ref() != Some(&text) && (is_needed || written.is_some()) {
@@ -230,7 +230,7 @@ impl Rounds<'_> {
                     .changed_workloads(seen)
                     .filter(|key| generation(seen, key) != generation(newest, key));
                 let namespaces = edited.map(|key| key.namespace.to_string());
-                self.agenda
+                self.work_queue
                     .mark_all(namespaces.filter(|it| self.views.has(it)));
                 let is_source = |key: &&WorkloadKey| {
                     newest
@@ -239,7 +239,7 @@ impl Rounds<'_> {
                         .is_some_and(|it| it.role == Some(Role::Source))
                 };
                 if changed_keys(&seen.placements, &newest.placements).any(|key| is_source(&key)) {
-                    self.agenda.mark(ALL.to_owned());
+                    self.work_queue.mark(ALL.to_owned());
                 }
             }
             seen = newest;

@@ -8,7 +8,7 @@ use hanse_core::{
     gateway::{Addressing, SharedService, Table},
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::{CallError, agenda::backoff};
+use hanse_operator_member::cluster::{CallError, work_queue::backoff};
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Resource as _, ResourceExt as _};
 use serde::Serialize;

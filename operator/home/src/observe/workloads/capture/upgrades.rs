@@ -14,9 +14,9 @@ use hanse_core::{
     workload::Source,
 };
 use hanse_operator_member::cluster::{
-    agenda::{Agenda, Next},
     watched::{ObjectKey, Text, Watched},
     watching,
+    work_queue::{Next, WorkQueue},
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
@@ -57,7 +57,7 @@ impl Observer<'_> {
         }
         let (pending, changed, never) = (
             Watched::<Secret, Text>::default(),
-            Agenda::new(),
+            WorkQueue::new(),
             CancellationToken::new(),
         );
         pending.tell(&changed);

@@ -3,7 +3,7 @@
 use hanse_core::{id::Generation, slice::OwnedWorkload};
 use hanse_crds::{FederatedWorkload, names};
 use hanse_operator_member::cluster::{
-    CallError, Cluster, agenda::Next, bounded, creating, optional, publish_event,
+    CallError, Cluster, bounded, creating, optional, publish_event, work_queue::Next,
 };
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{

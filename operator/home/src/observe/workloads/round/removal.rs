@@ -11,7 +11,7 @@ use hanse_core::{
     state::Outcome,
 };
 use hanse_crds::{FederatedWorkload, condition::COPY_KEPT, names};
-use hanse_operator_member::cluster::{CallError, agenda::Next, optional};
+use hanse_operator_member::cluster::{CallError, optional, work_queue::Next};
 use kube::{
     Api, ResourceExt as _,
     api::{ApiResource, DynamicObject, GroupVersionKind},

@@ -7,8 +7,8 @@
 //!                 └──────────── later ◄─────────────┘ After(duration)
 //! ```
 //!
-//! An agenda is level-triggered: it stores *that* a key needs a round, not why or how often, so it
-//! never holds more than one entry per key. A mark that arrives during a round of the key causes
+//! A work queue is level-triggered: it stores *that* a key needs a round, not why or how often, so
+//! it never holds more than one entry per key. A mark that arrives during a round of the key causes
 //! one more round afterwards. A mark also ends the wait of a retry, because something has changed;
 //! the next wait still grows until a round succeeds.
 
@@ -65,9 +65,13 @@ impl Next {
     }
 }
 
-/// The keys that need a round. Cheap to clone; all clones share one agenda.
+// The name in earlier releases.
+#[doc(hidden)]
+pub use self::WorkQueue as Agenda;
+
+/// The keys that need a round. Cheap to clone; all clones share one work queue.
 #[derive(Debug)]
-pub struct Agenda<K> {
+pub struct WorkQueue<K> {
     shared: Arc<Shared<K>>,
 }
 
@@ -85,7 +89,7 @@ struct Due<K> {
     first: BTreeSet<K>,
 }
 
-impl<K> Clone for Agenda<K> {
+impl<K> Clone for WorkQueue<K> {
     fn clone(&self) -> Self {
         Self {
             shared: self.shared.clone(),
@@ -93,7 +97,7 @@ impl<K> Clone for Agenda<K> {
     }
 }
 
-impl<K: Ord + Clone> Agenda<K> {
+impl<K: Ord + Clone> WorkQueue<K> {
     pub fn new() -> Self {
         let due = Due {
             urgent: BTreeSet::new(),
@@ -280,15 +284,15 @@ mod tests {
 
     use super::*;
 
-    /// Runs an agenda until `rounds` have started; returns the key and the time of each.
+    /// Runs a work queue until `rounds` have started; returns the key and the time of each.
     async fn first_rounds(
-        agenda: &Agenda<&'static str>,
+        work_queue: &WorkQueue<&'static str>,
         rounds: usize,
         next: impl Fn(&'static str, usize) -> Next,
     ) -> Vec<(&'static str, u128)> {
         let (start, stop) = (Instant::now(), CancellationToken::new());
         let log = RefCell::new(Vec::new());
-        agenda
+        work_queue
             .work(2, &stop, |key| {
                 log.borrow_mut().push((key, start.elapsed().as_millis()));
                 let count = log.borrow().len();
@@ -310,9 +314,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_failed_round_is_retried_after_a_growing_wait() {
-        let agenda = Agenda::new();
-        agenda.mark("web");
-        let rounds = first_rounds(&agenda, 4, |_, _| Next::Retry).await;
+        let work_queue = WorkQueue::new();
+        work_queue.mark("web");
+        let rounds = first_rounds(&work_queue, 4, |_, _| Next::Retry).await;
         assert_eq!(
             rounds,
             [("web", 0), ("web", 200), ("web", 600), ("web", 1400)]
@@ -321,9 +325,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn marking_a_key_twice_causes_one_round() {
-        let agenda = Agenda::new();
-        agenda.mark_all(["web", "web", "api"]);
-        let rounds = first_rounds(&agenda, 3, |key, count| match (key, count) {
+        let work_queue = WorkQueue::new();
+        work_queue.mark_all(["web", "web", "api"]);
+        let rounds = first_rounds(&work_queue, 3, |key, count| match (key, count) {
             ("api", 1) => Next::After(Duration::from_secs(5)),
             _ => Next::Done,
         })
@@ -333,36 +337,36 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_marked_within_the_pace_is_gathered_at_once() {
-        let agenda = Agenda::new();
+        let work_queue = WorkQueue::new();
         let begun = Instant::now();
         let marking = async {
             sleep(Duration::from_secs(1)).await;
-            agenda.mark("web");
+            work_queue.mark("web");
             sleep(Duration::from_millis(40)).await;
-            agenda.mark_urgent("api");
+            work_queue.mark_urgent("api");
             sleep(Duration::from_millis(40)).await;
-            agenda.mark("web");
+            work_queue.mark("web");
         };
         let pace = Duration::from_millis(50);
-        let (first, ()) = tokio::join!(agenda.gather(pace), marking);
+        let (first, ()) = tokio::join!(work_queue.gather(pace), marking);
         assert_eq!(first, ["api", "web"].into());
-        assert_eq!(agenda.gather(pace).await, ["web"].into());
+        assert_eq!(work_queue.gather(pace).await, ["web"].into());
         assert_eq!(begun.elapsed(), Duration::from_millis(1_130));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_mark_ends_the_wait_of_a_key() {
-        let (agenda, stop) = (Agenda::new(), CancellationToken::new());
+        let (work_queue, stop) = (WorkQueue::new(), CancellationToken::new());
         let (began, starts) = (Instant::now(), RefCell::new(Vec::new()));
-        let working = agenda.work(2, &stop, |_| async {
+        let working = work_queue.work(2, &stop, |_| async {
             starts.borrow_mut().push(began.elapsed().as_secs());
             sleep(Duration::from_secs(3)).await;
             Next::After(Duration::from_secs(4))
         });
         let marking = async {
-            agenda.mark("web");
+            work_queue.mark("web");
             sleep(Duration::from_secs(5)).await;
-            agenda.mark("web");
+            work_queue.mark("web");
             sleep(Duration::from_secs(8)).await;
             stop.cancel();
         };
@@ -372,9 +376,9 @@ mod tests {
 
     #[tokio::test]
     async fn another_job_of_the_task_runs_between_rounds_that_never_wait() {
-        let (agenda, stop, ended) = (Agenda::new(), CancellationToken::new(), Cell::new(0));
-        agenda.mark_all(0..500);
-        let working = agenda.work(64, &stop, |_| async {
+        let (work_queue, stop, ended) = (WorkQueue::new(), CancellationToken::new(), Cell::new(0));
+        work_queue.mark_all(0..500);
+        let working = work_queue.work(64, &stop, |_| async {
             ended.set(ended.get() + 1);
             Next::Done
         });
@@ -384,11 +388,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_urgent_key_runs_although_slow_ones_fill_the_limit() {
-        let (agenda, stop) = (Agenda::new(), CancellationToken::new());
-        agenda.mark_all(["slow-1", "slow-2", "slow-3"]);
-        agenda.mark_urgent("urgent");
+        let (work_queue, stop) = (WorkQueue::new(), CancellationToken::new());
+        work_queue.mark_all(["slow-1", "slow-2", "slow-3"]);
+        work_queue.mark_urgent("urgent");
         let log = RefCell::new(Vec::new());
-        agenda
+        work_queue
             .work(2, &stop, |key| {
                 log.borrow_mut().push(key);
                 let stop = stop.clone();
