@@ -3,7 +3,7 @@
 //! ```text
 //!  slice, terms, lease, watches of applied objects ──mark──► work queue ──► one round per workload, at most 16 at once:
 //!
-//!    Dereferenced ─► Verified ─► Built ─► Findings ─► report
+//!    VerifyInputs ─► Verified ─► Built ─► Findings ─► report
 //!      (inputs)       (pure)    (pure)    (apply)    (status)
 //!    removals only by a row of the slice: remove ─► confirm
 //! ```

@@ -39,7 +39,7 @@ mod prune;
 mod schedules;
 mod send;
 
-pub(super) use self::contest::Contests;
+pub(super) use self::contest::RevertBackoffs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ use super::{
         owned::{fingerprint, is_drift, light},
         waits,
     },
-    remove::waves::Terms,
+    remove::waves::RemovalOptions,
     state::record::Record,
     status::findings::Findings,
     stores::Stores,
@@ -85,7 +85,7 @@ pub(super) struct Host<'a> {
     pub(super) stores: &'a Stores<'a>,
     pub(super) namespaces: &'a Namespaces,
     pub(super) bundles: &'a Bundles<'a>,
-    pub(super) contests: Contests,
+    pub(super) contests: RevertBackoffs,
     pub(super) metrics: RealizeMetrics,
 }
 
@@ -272,7 +272,7 @@ impl Round<'_> {
         self.findings.waiting = self
             .remove(
                 absent,
-                Terms {
+                RemovalOptions {
                     keep: Keep::Volumes,
                     departure: Departure::Moved,
                     heirs: BTreeMap::new(),

@@ -25,7 +25,7 @@ pub(super) use self::{
 };
 use super::{
     source::Sources,
-    state::{chore::Chore, copy::Target},
+    state::{chore::Chore, copy::CopyTarget},
     stores::Stores,
     tenure::Tenures,
 };
@@ -40,7 +40,7 @@ pub(super) struct Copies<'a> {
 
 impl Copies<'_> {
     /// Records the parts of the copy to poll, and starts a new chore.
-    pub(super) fn learn(&self, key: &WorkloadKey, copy: Vec<Target>, chore: Option<Chore>) {
+    pub(super) fn learn(&self, key: &WorkloadKey, copy: Vec<CopyTarget>, chore: Option<Chore>) {
         self.stores.workloads.learn_copy(key, copy);
         if self.stores.workloads.learn_chore(key, chore) {
             self.chores.mark(key.clone());

@@ -11,9 +11,9 @@ use hanse_core::{
 };
 use serde_json::Value;
 
-use super::{build::verify::Dereferenced, objects::inventory::Inventory};
+use super::{build::verify::VerifyInputs, objects::inventory::Inventory};
 
-/// The values that [`Dereferenced`] borrows.
+/// The values that [`VerifyInputs`] borrows.
 pub(super) struct Case {
     pub(super) slice: Slice,
     pub(super) key: WorkloadKey,
@@ -85,8 +85,8 @@ impl Case {
         self
     }
 
-    pub(super) fn dereferenced(&self) -> Dereferenced<'_> {
-        Dereferenced {
+    pub(super) fn dereferenced(&self) -> VerifyInputs<'_> {
+        VerifyInputs {
             is_trial: false,
             values: None,
             data_password: String::new(),

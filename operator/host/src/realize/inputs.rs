@@ -15,7 +15,7 @@ use hanse_operator_member::{
 use tracing::debug;
 
 use super::{
-    build::verify::{Dereferenced, Verified},
+    build::verify::{Verified, VerifyInputs},
     stores::Stores,
 };
 
@@ -32,7 +32,7 @@ impl Inputs<'_> {
         slice: &'a Slice,
         key: &'a WorkloadKey,
         placement: &'a AssignedPlacement,
-    ) -> Option<Dereferenced<'a>> {
+    ) -> Option<VerifyInputs<'a>> {
         let authors = self.stores.authors;
         let knows_author = authors
             .accept(slice, key, &placement.home, &placement.proof)
@@ -49,7 +49,7 @@ impl Inputs<'_> {
         if values == Some(Err(SealError::Unanswered)) {
             return None;
         }
-        Some(Dereferenced {
+        Some(VerifyInputs {
             is_trial: false,
             slice,
             key,

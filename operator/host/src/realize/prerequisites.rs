@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::{
     build::{Built, defaults::container_defaults},
     objects::id::ObjectId,
-    state::Missing,
+    state::MissingPrerequisites,
     stores::Stores,
 };
 
@@ -58,7 +58,7 @@ pub(super) struct Nodes {
 
 /// The result for one round.
 #[derive(Default)]
-pub(super) struct Checked {
+pub(super) struct PrerequisiteCheck {
     /// The missing objects with their remedies.
     pub(super) missing: Option<String>,
     /// Whether the round must create no object: the class of a PVC cannot be changed later.
@@ -67,7 +67,7 @@ pub(super) struct Checked {
     is_polled: bool,
 }
 
-impl Checked {
+impl PrerequisiteCheck {
     pub(super) fn next(&self) -> Next {
         match self.missing {
             Some(_) => Next::After(SEARCH_AGAIN),
@@ -101,7 +101,10 @@ fn account_of<'a>(spec: &'a WorkloadSpec, binding: &Prerequisite) -> &'a str {
 }
 
 impl Prerequisites<'_> {
-    pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
+    pub(super) async fn check(
+        &self,
+        built: &mut Built<'_>,
+    ) -> Result<PrerequisiteCheck, CallError> {
         if built.verified.spec().data.is_some() || built.verified.fence().is_some() {
             self.fit_containers(built).await?;
             Box::pin(self.share_pull_secret(built)).await?;
@@ -117,9 +120,9 @@ impl Prerequisites<'_> {
                 }
             }
         }
-        let nothing_missing = Checked {
+        let nothing_missing = PrerequisiteCheck {
             is_polled: built.has_pull_secret,
-            ..Checked::default()
+            ..PrerequisiteCheck::default()
         };
         let (verified, key) = (&built.verified, built.verified.key());
         let needed = verified.spec().prerequisites();
@@ -142,7 +145,7 @@ impl Prerequisites<'_> {
         }
         let (workloads, generation) = (self.stores.workloads, verified.placement().generation);
         let last = workloads.with(key, |state| state.missing.clone());
-        let is_fresh = |last: &Missing| {
+        let is_fresh = |last: &MissingPrerequisites| {
             let lasts = if last.words.is_some() {
                 SEARCH_AGAIN
             } else {
@@ -170,7 +173,7 @@ impl Prerequisites<'_> {
             .stores
             .inventories
             .has(key, |known| !known.objects.is_empty());
-        Ok(Checked {
+        Ok(PrerequisiteCheck {
             must_wait: found.lacks_storage && is_new && verified.placement().prepared,
             missing: found.words,
             is_polled: true,
@@ -263,7 +266,7 @@ impl Prerequisites<'_> {
         built: &Built<'_>,
         needed: impl IntoIterator<Item = &Prerequisite>,
         classes: Option<&Classes>,
-    ) -> Missing {
+    ) -> MissingPrerequisites {
         let (mut lacks_storage, mut missing) = (false, Vec::new());
         let namespace = &built.verified.consent().namespace;
         for prerequisite in needed {
@@ -295,7 +298,7 @@ impl Prerequisites<'_> {
                 Err(error) => missing.push(format!("it cannot look for {prerequisite}: {error}")),
             }
         }
-        Missing {
+        MissingPrerequisites {
             generation: built.verified.placement().generation,
             searched: Instant::now(),
             lacks_storage,

@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::{cast::Cast, steps::Run};
+use self::{cast::RehearsalInputs, steps::Run};
 use super::{inputs::Inputs, stores::Stores};
 
 /// The most concurrent rehearsals. Each runs a second copy of an application.
@@ -206,7 +206,14 @@ impl Rehearsals<'_> {
         if let Err(error) = self.remove(&namespace).await {
             return Verdict::Inconclusive(format!("cannot remove the last rehearsal: {error}"));
         }
-        let cast = match Box::pin(Cast::of(self, key, operator, plan.check.as_deref())).await {
+        let cast = match Box::pin(RehearsalInputs::of(
+            self,
+            key,
+            operator,
+            plan.check.as_deref(),
+        ))
+        .await
+        {
             Ok(cast) => cast,
             Err(cause) => return Verdict::Inconclusive(cause),
         };

@@ -27,7 +27,7 @@ use hanse_core::{
 use hanse_operator_member::cluster::{CallError, work_queue::Next};
 use tracing::{info, warn};
 
-use self::waves::{Removed, Terms, remove};
+use self::waves::{RemovalOptions, Removed, remove};
 use super::{
     bundles::Bundles,
     guests::{
@@ -232,7 +232,7 @@ impl Remover<'_> {
         self.stores.live.watch(inventory.kinds());
         let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
         self.stores.live.forget_ended(&all);
-        let terms = Terms {
+        let terms = RemovalOptions {
             departure: if deleted {
                 Departure::Deleted
             } else {
@@ -315,7 +315,7 @@ impl Remover<'_> {
         let mut ids = inventory.objects.keys().cloned().collect();
         let heirs = self.stores.ledger.heirs(key, &ids);
         ids.retain(|id| heirs.contains_key(&id.manifest()));
-        let terms = Terms {
+        let terms = RemovalOptions {
             departure: Departure::Pruned,
             keep: Keep::Volumes,
             heirs,

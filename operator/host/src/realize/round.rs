@@ -34,8 +34,8 @@ use super::{
     prerequisites::Prerequisites,
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
-    source::{Part, Sources},
-    state::{chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
+    source::{SourceRole, Sources},
+    state::{chore::Chore, copy::CopyTarget, exposure::RESOLVE_EVERY},
     status::{Reporter, findings::Findings},
     stores::Stores,
     tenure::Tenures,
@@ -188,7 +188,7 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
-        let mut copy_targets = Target::all(&verified);
+        let mut copy_targets = CopyTarget::all(&verified);
         // The nodes of a source have pulled the images already, and its hold refuses Jobs.
         let chore = Chore::of(&verified, || {
             !verified.spec().has_source_in(&self.stores.cluster.member)
@@ -218,13 +218,13 @@ impl Rounds<'_> {
             self.copies
                 .keep_barrier(&mut built, self.stores.live, target);
         }
-        let awaits_promotion = copy_targets.iter().any(Target::awaits_promotion);
+        let awaits_promotion = copy_targets.iter().any(CopyTarget::awaits_promotion);
         let source = Box::pin(self.sources.prepare(&mut built, awaits_promotion)).await;
         let orders = Orders::of(&built);
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
         findings.unprepared.clone_from(&checked.missing);
-        let is_source = matches!(source, Part::Source(_));
+        let is_source = matches!(source, SourceRole::Source(_));
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 
         self.copies.learn(key, copy_targets, chore);

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    apply::{Contests, Host},
+    apply::{Host, RevertBackoffs},
     bundles::Bundles,
     data::Copies,
     follow::Triggers,
@@ -103,7 +103,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
             stores,
             namespaces,
             bundles,
-            contests: Contests::default(),
+            contests: RevertBackoffs::default(),
             metrics,
         },
         copies: &Copies {

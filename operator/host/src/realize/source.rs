@@ -37,7 +37,7 @@ use super::{
     build::Built,
     ledger::LOOK_AGAIN,
     objects::{
-        applier::Bindings, hold::Holder, id::ObjectId, inventory::Observed, live::typed, marks,
+        applier::Bindings, hold::HoldClient, id::ObjectId, inventory::Observed, live::typed, marks,
         owned::light,
     },
     status::findings::Findings,
@@ -63,7 +63,7 @@ pub(super) struct Sources<'a> {
 }
 
 /// This member's role for a workload with a source, before the round's objects are applied.
-pub(super) enum Part {
+pub(super) enum SourceRole {
     /// This member is an ordinary host. The string is the reason why it cannot become the source
     /// yet.
     Host(Option<String>),
@@ -142,7 +142,11 @@ fn apply_nothing(built: &mut Built<'_>) {
 impl Sources<'_> {
     /// Determines this member's role. In the source, removes the objects that the other tool
     /// deploys from `built`.
-    pub(super) async fn prepare(&self, built: &mut Built<'_>, awaits_promotion: bool) -> Part {
+    pub(super) async fn prepare(
+        &self,
+        built: &mut Built<'_>,
+        awaits_promotion: bool,
+    ) -> SourceRole {
         let key = built.verified.key();
         if !built
             .verified
@@ -161,8 +165,8 @@ impl Sources<'_> {
         if handover.is_some() && known.is_none() {
             match self.can_take_over(key, &observed).await {
                 Ok(None) => {}
-                Ok(Some(cause)) => return Part::Host(Some(format!("it waits for {cause}"))),
-                Err(error) => return Part::Host(Some(error.to_string())),
+                Ok(Some(cause)) => return SourceRole::Host(Some(format!("it waits for {cause}"))),
+                Err(error) => return SourceRole::Host(Some(error.to_string())),
             }
         }
         let restore = self.due_restore(built);
@@ -188,7 +192,7 @@ impl Sources<'_> {
         let preparing = self.prepare_source(built, &mut prepared, known.as_deref(), restore);
         if let Some(wait) = Box::pin(preparing).await.transpose() {
             apply_nothing(built);
-            return Part::Waiting(wait.map(Some));
+            return SourceRole::Waiting(wait.map(Some));
         }
         // A follower's mover would overwrite the files of running pods, and copies need a hold that
         // works.
@@ -196,7 +200,7 @@ impl Sources<'_> {
         if !matches!(prepared.pending, Ok(None)) && (prepared.observed.runs || !serves) {
             apply_nothing(built);
         }
-        Part::Source(Box::new(prepared))
+        SourceRole::Source(Box::new(prepared))
     }
 
     /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait
@@ -263,13 +267,13 @@ impl Sources<'_> {
         Ok(has_consent)
     }
 
-    async fn prepare_host(&self, built: &mut Built<'_>) -> Part {
+    async fn prepare_host(&self, built: &mut Built<'_>) -> SourceRole {
         let known = self
             .stores
             .inventories
             .read(built.verified.key(), |known| known.source.clone());
         let Some(mut observed) = known.flatten() else {
-            return Part::Host(None);
+            return SourceRole::Host(None);
         };
         observed.runs = !built.verified.placement().prepared;
         built.verified.set_observed(*observed.clone());
@@ -280,7 +284,7 @@ impl Sources<'_> {
         } else {
             apply_nothing(built);
         }
-        Part::Former(observed, pending)
+        SourceRole::Former(observed, pending)
     }
 
     async fn observe(
@@ -338,25 +342,25 @@ impl Sources<'_> {
     pub(super) async fn finish(
         &self,
         key: &WorkloadKey,
-        part: Part,
+        part: SourceRole,
         findings: &mut Findings,
     ) -> Next {
         let pending = match part {
-            Part::Host(None) => return Next::Done,
-            Part::Host(cause) => {
+            SourceRole::Host(None) => return Next::Done,
+            SourceRole::Host(cause) => {
                 findings.unprepared = cause;
                 return Next::After(fences::CHECK_EVERY);
             }
             // Until the round has no findings, an object may have the replicas of the source, or
             // may have left the release.
-            Part::Former(observed, Ok(None))
+            SourceRole::Former(observed, Ok(None))
                 if findings.is_empty() && findings.lingering.is_empty() =>
             {
                 self.forget_source(key, &observed).await.map(|()| None)
             }
-            Part::Former(_, Ok(None)) => return Next::After(fences::CHECK_EVERY),
-            Part::Former(_, pending) | Part::Waiting(pending) => pending,
-            Part::Source(mut prepared) => {
+            SourceRole::Former(_, Ok(None)) => return Next::After(fences::CHECK_EVERY),
+            SourceRole::Former(_, pending) | SourceRole::Waiting(pending) => pending,
+            SourceRole::Source(mut prepared) => {
                 let (loss, restoring) = (prepared.loss.take(), prepared.restoring.take());
                 let pending = self.finish_source(key, *prepared, findings).await;
                 findings.unprepared = restoring.or_else(|| findings.unprepared.take());
@@ -406,7 +410,7 @@ impl Sources<'_> {
     /// Lets the application's pods start, with their fences. Returns the cause of a wait.
     async fn run_pods(
         &self,
-        holder: &Holder<'_>,
+        holder: &HoldClient<'_>,
         prepared: &Prepared,
         findings: &mut Findings,
     ) -> Result<Option<String>, CallError> {
@@ -480,8 +484,12 @@ impl Sources<'_> {
         }
     }
 
-    fn holder<'a>(&'a self, key: &'a WorkloadKey, observed: &'a Observed) -> Option<Holder<'a>> {
-        Some(Holder {
+    fn holder<'a>(
+        &'a self,
+        key: &'a WorkloadKey,
+        observed: &'a Observed,
+    ) -> Option<HoldClient<'a>> {
+        Some(HoldClient {
             cluster: self.stores.cluster,
             objects: self.stores.objects,
             key,

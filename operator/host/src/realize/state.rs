@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use self::{
-    chore::Progress, copy::Watched, exposure::Exposure, record::Record, revision::Revision,
+    chore::Progress, copy::CopyState, exposure::TrafficState, record::Record, revision::Revision,
 };
 use super::build::verify::Verified;
 
@@ -35,16 +35,16 @@ pub(super) struct WorkloadState {
     pub(super) revision: Option<Box<Revision>>,
     /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
-    exposure: Option<Box<Exposure>>,
+    exposure: Option<Box<TrafficState>>,
     /// The state of this member's copy of the data, with one part for each data driver, in the
     /// order of the drivers.
-    pub(super) copies: Vec<Watched>,
+    pub(super) copies: Vec<CopyState>,
     /// Whether the workload has another namespace here, and its pods depend on the original name.
     is_renamed: bool,
     chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
-    pub(super) told: Option<Told>,
-    pub(super) missing: Option<Box<Missing>>,
+    pub(super) told: Option<SentOrders>,
+    pub(super) missing: Option<Box<MissingPrerequisites>>,
     /// The namespace limits to which the workload's applied objects are fitted.
     pub(super) limits: Option<Box<hanse_core::limits::NamespaceLimits>>,
     /// The removal under way, which needs no further certificate.
@@ -61,7 +61,7 @@ pub(super) struct Unschedulable {
 
 /// The hash of the orders that were last sent to the movers.
 #[derive(Clone, Copy)]
-pub(super) struct Told {
+pub(super) struct SentOrders {
     pub(super) orders: Digest,
     /// When to send the orders again.
     pub(super) again: Option<Instant>,
@@ -69,7 +69,7 @@ pub(super) struct Told {
 
 /// The result of the last search for the prerequisites of a version.
 #[derive(Clone)]
-pub(super) struct Missing {
+pub(super) struct MissingPrerequisites {
     pub(super) generation: Generation,
     pub(super) searched: Instant,
     pub(super) lacks_storage: bool,

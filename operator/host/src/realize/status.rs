@@ -25,7 +25,7 @@ use tracing::warn;
 use self::{
     findings::Findings,
     pods::PodCheck,
-    report::{HostNames, Outcome, Surroundings},
+    report::{HostNames, Outcome, ReportContext},
 };
 use super::{state::copy::start::Pods, stores::Stores};
 
@@ -109,7 +109,7 @@ impl Reporter<'_> {
         let is_ready = health.phase == PlacementPhase::Ready
             && matches!(&outcome, Outcome::Applied { findings, .. } if findings.is_empty());
         let (rollout, is_withdrawn) = self.note_revision(key, is_ready);
-        let surroundings = Surroundings {
+        let surroundings = ReportContext {
             rollout,
             is_withdrawn,
             is_renamed: self.stores.workloads.is_renamed(key),

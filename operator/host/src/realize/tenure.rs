@@ -30,7 +30,7 @@ pub(super) struct Tenures<'a> {
 
 /// The result of a roll call among the running fences of a workload.
 #[derive(Default)]
-pub(super) struct Roll {
+pub(super) struct FenceStatus {
     /// The time since the first roll call for this epoch.
     pub(super) waited: Duration,
     pub(super) running: usize,
@@ -142,7 +142,7 @@ impl Tenures<'_> {
         &self,
         key: &WorkloadKey,
         epoch: Epoch,
-    ) -> Result<Roll, CallError> {
+    ) -> Result<FenceStatus, CallError> {
         let (objects, uplink) = (self.stores.objects, self.stores.uplink);
         let namespace = self.permit(key).and_then(|permit| permit.fenced_in);
         let pods = match namespace {
@@ -162,7 +162,7 @@ impl Tenures<'_> {
             .flatten()
             .collect();
         let (waited, is_complete) = uplink.permits().fences.call_roll(key, epoch, named);
-        Ok(Roll {
+        Ok(FenceStatus {
             waited,
             running: fences.len(),
             is_behind: !is_complete,

@@ -10,7 +10,7 @@ use super::{
     apply::Host,
     build::{
         build,
-        verify::{Dereferenced, verify},
+        verify::{VerifyInputs, verify},
     },
     guests::Guests,
     inputs::Inputs,
@@ -54,7 +54,7 @@ impl Trials<'_> {
         let dereferenced = self.inputs.dereference(&slice, workload, placement).await;
         let dereferenced = dereferenced
             .ok_or("it has not read its own policies yet, or cannot verify your cluster yet")?;
-        let verified = verify(Dereferenced {
+        let verified = verify(VerifyInputs {
             is_trial: true,
             ..dereferenced
         });

@@ -23,7 +23,7 @@ const FORGOTTEN_AFTER: Duration = Duration::from_mins(10);
 
 /// The number of reverts of each object.
 #[derive(Debug, Default)]
-pub(crate) struct Contests(Mutex<BTreeMap<ObjectId, Contest>>);
+pub(crate) struct RevertBackoffs(Mutex<BTreeMap<ObjectId, Contest>>);
 
 #[derive(Debug, Clone, Copy)]
 struct Contest {
@@ -31,7 +31,7 @@ struct Contest {
     last: Instant,
 }
 
-impl Contests {
+impl RevertBackoffs {
     /// Counts a revert of a drifted object, if the backoff allows it now. The error is the
     /// remaining wait.
     pub(super) fn set_back(&self, id: &ObjectId) -> Result<(), Duration> {
@@ -87,7 +87,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_changed_again_and_again_is_set_back_less_and_less_often() {
-        let (contests, id) = (Contests::default(), object("web"));
+        let (contests, id) = (RevertBackoffs::default(), object("web"));
         let mut waits = Vec::new();
         for _ in 0..18 {
             let wait = contests.set_back(&id).err().unwrap_or_default();

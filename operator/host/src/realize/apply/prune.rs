@@ -15,7 +15,7 @@ use super::Round;
 use crate::realize::{
     build::BuiltObject,
     objects::{claims::CLAIM, id::ObjectId, marks::workload_of},
-    remove::waves::{Terms, remove},
+    remove::waves::{RemovalOptions, remove},
 };
 
 /// The kinds that stay while a pod refers to them.
@@ -68,7 +68,7 @@ impl Round<'_> {
         self.findings.lingering.extend(pending);
         self.remove_and_record(
             &inherited,
-            Terms {
+            RemovalOptions {
                 heirs,
                 ..self.terms(Departure::Pruned)
             },
@@ -140,7 +140,7 @@ impl Round<'_> {
             }
         }
         self.prune_scaled_away(&mut due).await;
-        let terms = Terms {
+        let terms = RemovalOptions {
             heirs: self.stores.ledger.heirs(self.key(), &due),
             ..self.terms(Departure::Pruned)
         };
@@ -259,7 +259,7 @@ impl Round<'_> {
             .filter(|id| is_elsewhere(id))
             .cloned()
             .collect();
-        let terms = Terms {
+        let terms = RemovalOptions {
             moves: self.verified.is_single(),
             ..self.terms(Departure::Moved)
         };
@@ -269,7 +269,7 @@ impl Round<'_> {
         !self.inventory.objects.keys().any(is_elsewhere)
     }
 
-    fn terms(&self, departure: Departure) -> Terms {
+    fn terms(&self, departure: Departure) -> RemovalOptions {
         let volumes = self.verified.spec().volumes;
         let policy = if departure == Departure::Moved {
             volumes.on_move
@@ -278,7 +278,7 @@ impl Round<'_> {
         } else {
             volumes.on_delete
         };
-        Terms {
+        RemovalOptions {
             departure,
             keep: policy.into(),
             heirs: BTreeMap::new(),
@@ -289,7 +289,7 @@ impl Round<'_> {
     async fn remove_and_record(
         &mut self,
         ids: &BTreeSet<ObjectId>,
-        terms: Terms,
+        terms: RemovalOptions,
     ) -> Option<String> {
         ids.first()?;
         let before = self.inventory.objects.len();
@@ -306,7 +306,7 @@ impl Round<'_> {
     pub(super) async fn remove(
         &mut self,
         ids: &BTreeSet<ObjectId>,
-        terms: Terms,
+        terms: RemovalOptions,
     ) -> Option<String> {
         self.stores.live.forget_ended(ids);
         match remove(

@@ -24,7 +24,7 @@ use crate::realize::objects::{
 };
 
 /// A placement with all inputs of its verification. The first of five steps.
-pub(crate) struct Dereferenced<'a> {
+pub(crate) struct VerifyInputs<'a> {
     pub(crate) slice: &'a Slice,
     pub(crate) key: &'a WorkloadKey,
     pub(crate) placement: &'a AssignedPlacement,
@@ -353,7 +353,7 @@ pub(crate) enum Refusal {
 }
 
 /// Runs every check that a host makes by itself, independently of the plan.
-pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
+pub(crate) fn verify(asked: VerifyInputs<'_>) -> Result<Verified<'_>, Refusal> {
     let signed = proven_spec(&asked)?;
     let (newest, has_choice) = (
         signed.revision(),
@@ -371,7 +371,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     let mut spec = at_due_revision(signed, assignment, asked.inventory.as_ref())?;
     let consent = consent_of_host(&asked, &spec)?;
     let image_without_user = image_without_user(&asked);
-    let Dereferenced {
+    let VerifyInputs {
         key,
         placement,
         member,
@@ -456,7 +456,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
 
 /// Returns the operator's image if Hanse's containers leave their user to the cluster's admission.
 /// A workload that was already applied, also by an earlier release, keeps its users.
-fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
+fn image_without_user<'a>(asked: &VerifyInputs<'a>) -> Option<&'a str> {
     let applied = asked
         .inventory
         .as_ref()
@@ -470,7 +470,7 @@ fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
 
 /// Returns this host's terms, if the host's grants allow the workload and its spec allows this
 /// host.
-fn consent_of_host(asked: &Dereferenced<'_>, spec: &WorkloadSpec) -> Result<Consent, Refusal> {
+fn consent_of_host(asked: &VerifyInputs<'_>, spec: &WorkloadSpec) -> Result<Consent, Refusal> {
     let (key, owner, jurisdiction) = (asked.key, asked.owner, &asked.attributes.jurisdiction);
     spec.check_as_host(&key.namespace)?;
     let consent = consent(owner, &asked.grants, key, &spec.kinds())?;
@@ -536,8 +536,8 @@ fn check_is_newest(
 }
 
 /// The specification, if a member of the workload's owner signed it.
-fn proven_spec(asked: &Dereferenced<'_>) -> Result<WorkloadSpec, Refusal> {
-    let Dereferenced {
+fn proven_spec(asked: &VerifyInputs<'_>) -> Result<WorkloadSpec, Refusal> {
+    let VerifyInputs {
         slice,
         key,
         placement,

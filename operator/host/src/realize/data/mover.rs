@@ -25,7 +25,7 @@ use super::Copies;
 use crate::realize::{
     build::Built,
     objects::{Actor, PodAction, id::ObjectId},
-    state::{Told, Unschedulable},
+    state::{SentOrders, Unschedulable},
 };
 
 /// The mover is scaled to zero for this long in each period. Its pod ends within 2 s, and the
@@ -250,7 +250,7 @@ impl Copies<'_> {
         }
         let again = told.is_none().then(|| Instant::now() + TELL_AGAIN);
         workloads.update(key, |state| {
-            state.told = Some(Told {
+            state.told = Some(SentOrders {
                 orders: digest,
                 again,
             });

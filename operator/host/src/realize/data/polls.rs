@@ -20,7 +20,7 @@ use tracing::warn;
 use super::Copies;
 use crate::realize::{
     objects::id::ObjectId,
-    state::copy::{POLL_IN_HANDOVER, Polled, Target},
+    state::copy::{CopyTarget, POLL_IN_HANDOVER, Polled},
 };
 
 /// The timeout of a poll. A database keeps working on an abandoned request, so a short timeout
@@ -33,7 +33,7 @@ const POLLS_AT_ONCE: usize = 32;
 /// One poll.
 struct Poll {
     key: WorkloadKey,
-    target: Target,
+    target: CopyTarget,
     /// The pods that answered last, if they need not be looked up again.
     addresses: Vec<IpAddr>,
     /// The handover whose last copy is missing.

@@ -46,7 +46,7 @@ const ERROR_LASTS: Duration = Duration::from_secs(10);
 const MAX_CAUSE_CHARS: usize = 300;
 
 /// The state of an order's objects.
-enum Step {
+enum SnapshotState {
     Reads(SocketAddr),
     Failed(String),
     /// An object is not ready. `cause` names it, with the remedy if that lasts.
@@ -165,18 +165,20 @@ impl Copies<'_> {
         }
         let step = self.advance(key, &chore.namespace, mover, order.id).await;
         let upload = mover.uploads.get(&order.id).copied().unwrap_or_default();
-        let cause = match step.unwrap_or_else(|error| Step::Failed(with_remedy(&error))) {
-            Step::Reads(address) => return Reply::Answer(Ok(address)),
-            Step::Failed(cause) if order.age > ERROR_LASTS => cause,
-            Step::Awaits { cause, .. } if order.age.saturating_sub(upload) > chore.max_loss => {
+        let cause = match step.unwrap_or_else(|error| SnapshotState::Failed(with_remedy(&error))) {
+            SnapshotState::Reads(address) => return Reply::Answer(Ok(address)),
+            SnapshotState::Failed(cause) if order.age > ERROR_LASTS => cause,
+            SnapshotState::Awaits { cause, .. }
+                if order.age.saturating_sub(upload) > chore.max_loss =>
+            {
                 format!("`data.maxLoss` has passed, and {cause}")
             }
-            Step::Uploads => {
+            SnapshotState::Uploads => {
                 mover.uploads.insert(order.id, order.age);
                 return Reply::Cut;
             }
-            Step::Awaits { is_cut: true, .. } => return Reply::Cut,
-            Step::Failed(_) | Step::Awaits { .. } => return Reply::Nothing,
+            SnapshotState::Awaits { is_cut: true, .. } => return Reply::Cut,
+            SnapshotState::Failed(_) | SnapshotState::Awaits { .. } => return Reply::Nothing,
         };
         Reply::Answer(Err(cause.chars().take(MAX_CAUSE_CHARS).collect()))
     }
@@ -188,7 +190,7 @@ impl Copies<'_> {
         namespace: &str,
         mover: &Mover,
         order: u32,
-    ) -> Result<Step, CallError> {
+    ) -> Result<SnapshotState, CallError> {
         let [deployments, claims, _] = Snapshot::KINDS;
         let deployment = self
             .fetch(&ObjectId::named(namespace, deployments, &mover.name))
@@ -203,11 +205,11 @@ impl Copies<'_> {
         if states().any(|status| status["readyToUse"] != true) {
             return Ok(
                 match states().find_map(|status| status["error"]["message"].as_str()) {
-                    Some(error) => Step::Failed(error.to_owned()),
+                    Some(error) => SnapshotState::Failed(error.to_owned()),
                     None if states().all(|status| status["creationTime"].is_string()) => {
-                        Step::Uploads
+                        SnapshotState::Uploads
                     }
-                    None => Step::Awaits {
+                    None => SnapshotState::Awaits {
                         is_cut: false,
                         cause: "the VolumeSnapshot is not ready; check the snapshot controller",
                     },
@@ -230,8 +232,8 @@ impl Copies<'_> {
         let which = running(&format!("{SNAPSHOT_LABEL}={order}"));
         let pods = self.stores.objects.pods(namespace, &which).await?;
         Ok(match pods.iter().find_map(address_of) {
-            Some(address) => Step::Reads(SocketAddr::new(address, Snapshot::PORT)),
-            None => Step::Awaits {
+            Some(address) => SnapshotState::Reads(SocketAddr::new(address, Snapshot::PORT)),
+            None => SnapshotState::Awaits {
                 is_cut: true,
                 cause,
             },

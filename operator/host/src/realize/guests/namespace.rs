@@ -35,7 +35,7 @@ pub(crate) struct Namespaces {
     /// Read-locked while a placement gets its inventory and its namespace; write-locked while a
     /// namespace that is no longer used is removed.
     usage: RwLock<()>,
-    fresh: Mutex<BTreeMap<String, Fresh>>,
+    fresh: Mutex<BTreeMap<String, CachedNamespace>>,
 }
 
 /// A namespace, and the limits of the guest that it was made for.
@@ -43,7 +43,7 @@ type Applied = (Value, Option<Limits>);
 
 /// The cache entry of a namespace that is up to date.
 #[derive(Debug)]
-struct Fresh {
+struct CachedNamespace {
     applied: Applied,
     user: User,
     since: Instant,
@@ -173,7 +173,7 @@ impl Namespaces {
         Ok(())
     }
 
-    fn fresh<T>(&self, name: &str, look: impl FnOnce(&Fresh) -> T) -> Option<T> {
+    fn fresh<T>(&self, name: &str, look: impl FnOnce(&CachedNamespace) -> T) -> Option<T> {
         let fresh = self.fresh.lock();
         let known = fresh
             .get(name)
@@ -185,7 +185,7 @@ impl Namespaces {
         let since = Instant::now();
         let mut fresh = self.fresh.lock();
         fresh.retain(|_, known| known.since.elapsed() < FRESH);
-        let known = Fresh {
+        let known = CachedNamespace {
             applied,
             user,
             since,

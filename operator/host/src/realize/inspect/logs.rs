@@ -79,14 +79,14 @@ struct Logs<'a> {
 
 /// One container's part of a page.
 #[derive(Default)]
-struct Part {
+struct ContainerPage {
     stream: LogStream,
     bytes: usize,
     has_more: bool,
 }
 
 impl Logs<'_> {
-    async fn read(&self, container: Container) -> Part {
+    async fn read(&self, container: Container) -> ContainerPage {
         let name = format!("{}/{}", container.pod, container.name);
         let known = self
             .query
@@ -133,7 +133,7 @@ impl Logs<'_> {
         if tail == Some(0) {
             reader.lines.clear();
         }
-        Part {
+        ContainerPage {
             stream: LogStream {
                 name,
                 lines: reader.lines,

@@ -38,7 +38,7 @@ const JOBS: &str = "jobs";
 
 /// The hold of one workload. If a method returns `Some`, the string says what the caller must wait
 /// for.
-pub(crate) struct Holder<'a> {
+pub(crate) struct HoldClient<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) objects: &'a Objects,
     pub(crate) key: &'a WorkloadKey,
@@ -50,7 +50,7 @@ pub(crate) struct Holder<'a> {
     pub(crate) lost: &'a BTreeSet<String>,
 }
 
-impl Holder<'_> {
+impl HoldClient<'_> {
     /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the
     /// volumes while the hold is closed.
     pub(crate) async fn close(&self, follows: bool) -> Result<Option<String>, CallError> {

@@ -57,14 +57,14 @@ pub(crate) struct Live {
 /// The latest known state of an object.
 #[derive(Debug)]
 enum State {
-    Present(Seen),
+    Present(CachedObject),
     /// The object was deleted. Holds the `resourceVersion` of the deletion, if the watch has shown
     /// it.
     Gone(Option<u64>),
 }
 
 impl State {
-    fn present(&self) -> Option<&Seen> {
+    fn present(&self) -> Option<&CachedObject> {
         match self {
             Self::Present(seen) => Some(seen),
             Self::Gone(_) => None,
@@ -77,7 +77,7 @@ impl State {
 
     /// Whether `seen` adds nothing to this state. A watch's events are in order, but the response
     /// to a call can arrive after the event of a later deletion.
-    fn outdates(&self, seen: &Seen, origin: Origin) -> bool {
+    fn outdates(&self, seen: &CachedObject, origin: Origin) -> bool {
         match self {
             Self::Present(known) => !seen.is_newer(known),
             Self::Gone(deletion) => {
@@ -97,13 +97,13 @@ enum Origin {
 
 /// An object serialized as JSON text, because a parsed `Value` takes several times the memory.
 #[derive(Debug)]
-struct Seen {
+struct CachedObject {
     /// The object's `resourceVersion`; `None` if it is not a number.
     revision: Option<u64>,
     text: Box<str>,
 }
 
-impl Seen {
+impl CachedObject {
     fn of(object: &Value) -> Self {
         let revision = object["metadata"]["resourceVersion"].as_str();
         Self {
@@ -249,7 +249,7 @@ impl Live {
                 }
                 Ok(watcher::Event::Delete(object)) => {
                     let id = id_of(kind, &object);
-                    let deleted = Seen::of(&typed(kind, version, &object));
+                    let deleted = CachedObject::of(&typed(kind, version, &object));
                     self.deleted(&id, Some(&deleted));
                 }
                 Err(error) if is_not_served(&error) => break,
@@ -287,7 +287,7 @@ impl Live {
     /// changed.
     fn store(&self, id: &ObjectId, key: &WorkloadKey, value: &Value, origin: Origin) -> bool {
         let mut objects = self.objects.lock();
-        let (known, seen) = (objects.get(id), Seen::of(value));
+        let (known, seen) = (objects.get(id), CachedObject::of(value));
         if known.is_some_and(|(_, known)| known.outdates(&seen, origin)) {
             return false;
         }
@@ -311,7 +311,7 @@ impl Live {
 
     /// Records the deletion of an object whose last state was `last`. Keeps a newer object that was
     /// created with the same name since.
-    fn deleted(&self, id: &ObjectId, last: Option<&Seen>) {
+    fn deleted(&self, id: &ObjectId, last: Option<&CachedObject>) {
         let mut objects = self.objects.lock();
         let Some((key, object)) = objects.get_mut(id) else {
             return;
@@ -392,7 +392,7 @@ mod tests {
         let at = |revision: u64| json!({"metadata": {"resourceVersion": revision.to_string()}});
 
         live.store(&id, &key, &at(10), Origin::Watch);
-        live.deleted(&id, Some(&Seen::of(&at(12))));
+        live.deleted(&id, Some(&CachedObject::of(&at(12))));
         live.put(&id, &key, &at(11));
         assert!(live.is_gone(&id));
 
@@ -400,7 +400,7 @@ mod tests {
         assert_eq!(live.get(&id), Some(at(13)));
 
         // After etcd was restored from a backup, the watch shows lower revisions.
-        live.deleted(&id, Some(&Seen::of(&at(14))));
+        live.deleted(&id, Some(&CachedObject::of(&at(14))));
         live.store(&id, &key, &at(5), Origin::Watch);
         assert_eq!(live.get(&id), Some(at(5)));
     }

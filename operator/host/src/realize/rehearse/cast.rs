@@ -21,7 +21,7 @@ use crate::realize::{
     objects::{Actor, Write, id::ObjectId},
 };
 
-pub(super) struct Cast<'a> {
+pub(super) struct RehearsalInputs<'a> {
     pub(super) scene: Scene<'a>,
     /// The quotas of the follower's namespace, and the default resources of its containers.
     pub(super) limits: Vec<Value>,
@@ -37,7 +37,7 @@ pub(super) struct Cast<'a> {
     pub(super) doubt: Option<String>,
 }
 
-impl<'a> Cast<'a> {
+impl<'a> RehearsalInputs<'a> {
     /// Builds the objects of a rehearsal. `check` is the owner's Job. The error is the cause of a
     /// refusal.
     pub(super) async fn of(

@@ -21,7 +21,7 @@ use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{LOOK_EVERY, Rehearsals, cast::Cast};
+use super::{LOOK_EVERY, Rehearsals, cast::RehearsalInputs};
 use crate::realize::{
     data::{address_of, pod_client, running},
     objects::{Actor, Write, id::ObjectId},
@@ -60,7 +60,7 @@ struct Resolver {
 pub(super) struct Run<'a> {
     pub(super) rehearsals: &'a Rehearsals<'a>,
     pub(super) key: &'a WorkloadKey,
-    pub(super) cast: &'a Cast<'a>,
+    pub(super) cast: &'a RehearsalInputs<'a>,
     pub(super) scene: &'a Scene<'a>,
     pub(super) began: Instant,
 }

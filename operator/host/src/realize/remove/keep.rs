@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{
     Remover,
-    waves::{Terms, remove},
+    waves::{RemovalOptions, remove},
 };
 use crate::realize::{
     objects::{
@@ -135,7 +135,7 @@ impl Remover<'_> {
         let mut rest: BTreeSet<_> = inventory.objects.keys().cloned().collect();
         rest.retain(|id| !id.is("", CLAIM) && !is_kept_secret(id, key));
         self.stores.live.forget_ended(&rest);
-        let terms = Terms {
+        let terms = RemovalOptions {
             departure: Departure::Deleted,
             keep: Keep::Volumes,
             heirs: self.stores.ledger.heirs(key, &rest),

@@ -42,14 +42,14 @@ pub(crate) struct Removed {
 }
 
 /// The result for one object.
-enum Fate {
+enum RemovalOutcome {
     Gone,
     Going(Wait),
     Left(String),
 }
 
 /// How objects are removed.
-pub(crate) struct Terms {
+pub(crate) struct RemovalOptions {
     pub(crate) departure: Departure,
     pub keep: Keep,
     /// The objects that another workload of the same owner and namespace wants here. That workload
@@ -63,7 +63,7 @@ pub(crate) struct Terms {
 pub(crate) async fn remove(
     objects: &Objects,
     key: &WorkloadKey,
-    terms: &Terms,
+    terms: &RemovalOptions,
     inventory: &mut Inventory,
     ids: &BTreeSet<ObjectId>,
 ) -> Result<Removed, CallError> {
@@ -82,12 +82,12 @@ pub(crate) async fn remove(
         for (id, entry) in wave {
             let is_guest = inventory.made_namespace.as_ref() == Some(&id.namespace);
             match remove_one(objects, key, terms, &id, &entry, is_guest).await? {
-                Fate::Going(Wait { cause, message, .. }) => {
+                RemovalOutcome::Going(Wait { cause, message, .. }) => {
                     removed.pending.push(cause.with(format!("{id} {message}")));
                     continue;
                 }
-                Fate::Left(why) => removed.left.push(format!("{id} stays: {why}")),
-                Fate::Gone => {}
+                RemovalOutcome::Left(why) => removed.left.push(format!("{id} stays: {why}")),
+                RemovalOutcome::Gone => {}
             }
             inventory.objects.remove(&id);
         }
@@ -101,11 +101,11 @@ pub(crate) async fn remove(
 async fn remove_one(
     objects: &Objects,
     key: &WorkloadKey,
-    terms: &Terms,
+    terms: &RemovalOptions,
     id: &ObjectId,
     entry: &Entry,
     is_guest: bool,
-) -> Result<Fate, CallError> {
+) -> Result<RemovalOutcome, CallError> {
     let keep = match terms.keep {
         // An orphaned application needs no mover, and no guard against Helm. The store keeps its
         // older copies.
@@ -119,12 +119,12 @@ async fn remove_one(
     let found = objects.get(id, version).await?;
     let Some(object) = found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
     else {
-        return Ok(Fate::Gone);
+        return Ok(RemovalOutcome::Gone);
     };
     let stops = terms.moves && !entry.made;
     if stops {
         if let Some(why) = ends(objects, id, entry, &object).await? {
-            return Ok(Fate::Going(why.into()));
+            return Ok(RemovalOutcome::Going(why.into()));
         }
         objects.unfence(id, version, &object).await?;
     }
@@ -133,13 +133,13 @@ async fn remove_one(
     let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
     if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
         objects.hand_over(id, version, heir, entry.made).await?;
-        return Ok(Fate::Gone);
+        return Ok(RemovalOutcome::Gone);
     }
     let is_volume = id.group_kind().is_volume();
     if stops {
         // The marks stay here too, so that the object is adopted again if the workload comes back.
         let left = "it existed before its workload, which no longer runs here";
-        return Ok(Fate::Left(left.to_owned()));
+        return Ok(RemovalOutcome::Left(left.to_owned()));
     }
     if keep == Keep::Everything || !entry.made {
         objects.leave(id, version, &object).await?;
@@ -148,7 +148,7 @@ async fn remove_one(
         } else {
             "it existed before its workload"
         };
-        return Ok(Fate::Left(why.to_owned()));
+        return Ok(RemovalOutcome::Left(why.to_owned()));
     }
     // The marks stay: if the workload comes back, it finds its data.
     if let Some(why) = retention(&object, terms.departure) {
@@ -158,34 +158,34 @@ async fn remove_one(
             && terms.departure != Departure::Deleted
             && let Some(pending) = ends(objects, id, entry, &object).await?
         {
-            return Ok(Fate::Going(pending.into()));
+            return Ok(RemovalOutcome::Going(pending.into()));
         }
         if is_guest {
             namespace::keep(&objects.client, &id.namespace).await?;
         }
         objects.unfence(id, version, &object).await?;
-        return Ok(Fate::Left(why));
+        return Ok(RemovalOutcome::Left(why));
     }
     if keep == Keep::Volumes && is_volume {
-        return Ok(Fate::Left(
+        return Ok(RemovalOutcome::Left(
             "volumes are kept when a placement moves".to_owned(),
         ));
     }
     if object.metadata.deletion_timestamp.is_some() {
-        return Ok(Fate::Going(waits_for(&object)));
+        return Ok(RemovalOutcome::Going(waits_for(&object)));
     }
     if let Some(users) = users_of(objects, key, id, &object).await? {
         // After a move the marks stay, so that the workload can come back.
         if terms.departure != Departure::Moved {
             objects.leave(id, version, &object).await?;
         }
-        return Ok(Fate::Left(users));
+        return Ok(RemovalOutcome::Left(users));
     }
     if keep == Keep::Volumes && !claims::release(objects, id, version, &object).await? {
-        return Ok(Fate::Going("is releasing its claims".into()));
+        return Ok(RemovalOutcome::Going("is releasing its claims".into()));
     }
     objects.delete(id, version, &object).await?;
-    Ok(Fate::Going("is being deleted".into()))
+    Ok(RemovalOutcome::Going("is being deleted".into()))
 }
 
 /// How an object is stopped; `None` if neither the inventory nor the object says how.

@@ -21,7 +21,7 @@ use crate::realize::{
     build::verify::Verified,
     objects::{
         Actor, PodAction,
-        hold::Holder,
+        hold::HoldClient,
         inventory::{FenceTrial, Observed},
     },
 };
@@ -80,7 +80,10 @@ impl Fencing {
     }
 }
 
-async fn test_webhook(holder: &Holder<'_>, fencing: &Fencing) -> Result<Option<String>, CallError> {
+async fn test_webhook(
+    holder: &HoldClient<'_>,
+    fencing: &Fencing,
+) -> Result<Option<String>, CallError> {
     for (object, pod) in &fencing.test_pods {
         match holder.try_pod(pod).await {
             Ok(pod) if fencing.admission.is_in(&pod) => {}
@@ -102,7 +105,7 @@ impl Sources<'_> {
     /// yet.
     pub(super) async fn require_fences(
         &self,
-        holder: &Holder<'_>,
+        holder: &HoldClient<'_>,
         fencing: Option<&Fencing>,
         are_movers_ready: bool,
         with_trial: bool,
@@ -136,7 +139,7 @@ impl Sources<'_> {
     /// Replaces the next pod that lacks its fence. Returns a message about the remaining work.
     pub(super) async fn replace_unfenced(
         &self,
-        holder: &Holder<'_>,
+        holder: &HoldClient<'_>,
         observed: &Observed,
         fencing: &Fencing,
         are_movers_ready: bool,
@@ -226,7 +229,7 @@ impl Sources<'_> {
     /// no trial has failed.
     pub(super) async fn give_up_fences(
         &self,
-        holder: &Holder<'_>,
+        holder: &HoldClient<'_>,
         fencing: &Fencing,
     ) -> Result<Option<String>, CallError> {
         let trial = self
@@ -322,7 +325,7 @@ impl Sources<'_> {
 /// Evicts one of the `outdated` pods, unless another of the application's `pods` is starting or
 /// terminating. Returns a status message.
 async fn evict_next(
-    holder: &Holder<'_>,
+    holder: &HoldClient<'_>,
     pods: &[Value],
     outdated: &[&Value],
 ) -> Result<String, CallError> {

@@ -44,7 +44,7 @@ const COPY_AGAIN: Duration = Duration::from_secs(10);
 
 /// The workload's generation, and whether an upgrade is under way. A new version, or the end of an
 /// upgrade, means a new record.
-type Sign = (Generation, bool);
+type ReleaseVersion = (Generation, bool);
 
 fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
     record
@@ -148,7 +148,7 @@ impl Sources<'_> {
     pub(in crate::realize) async fn copy_records(&self) {
         let (mut slices, mut due) = (
             self.stores.uplink.slice(),
-            BTreeMap::<WorkloadKey, (Sign, Instant, bool)>::new(),
+            BTreeMap::<WorkloadKey, (ReleaseVersion, Instant, bool)>::new(),
         );
         loop {
             let slice = slices
@@ -194,7 +194,7 @@ impl Sources<'_> {
         &self,
         slice: &'s Slice,
         key: &WorkloadKey,
-    ) -> Option<(&'s Source, Sign)> {
+    ) -> Option<(&'s Source, ReleaseVersion)> {
         let owned = slice
             .workload(key)
             .filter(|owned| !owned.is_being_taken_over())?;

@@ -14,7 +14,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{Pending, Sources, fences::name_of};
-use crate::realize::objects::{Actor, PodAction, Write, hold::Holder, id::ObjectId};
+use crate::realize::objects::{Actor, PodAction, Write, hold::HoldClient, id::ObjectId};
 
 /// The timeout of a trial pod. A fence gets its pass within seconds, and the movers have pulled its
 /// image to some nodes. A new node takes longer.
@@ -84,7 +84,7 @@ fn node_for<'a>(trial: &Value, running: &'a [Value]) -> Option<&'a str> {
 
 impl Sources<'_> {
     /// Runs the `wanted` trial pods. Returns why the fences are not proven yet.
-    pub(super) async fn try_fences(&self, holder: &Holder<'_>, wanted: &[Value]) -> Pending {
+    pub(super) async fn try_fences(&self, holder: &HoldClient<'_>, wanted: &[Value]) -> Pending {
         let (key, now) = (holder.key, self.stores.cluster.clock.now().0.as_second());
         let next_trial = self.stores.inventories.read(key, |known| known.next_trial);
         if next_trial.flatten().is_some_and(|time| now < time) {
@@ -160,7 +160,7 @@ impl Sources<'_> {
     }
 }
 
-async fn start(holder: &Holder<'_>, pod: &Value) -> Result<(), CallError> {
+async fn start(holder: &HoldClient<'_>, pod: &Value) -> Result<(), CallError> {
     let (running, mut pod) = (holder.pods().await?, pod.clone());
     if let Some(node) = node_for(&pod, &running) {
         pod["spec"]["nodeName"] = json!(node);

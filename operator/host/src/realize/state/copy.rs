@@ -13,7 +13,7 @@ use hanse_core::{
 };
 use tokio::time::Instant;
 
-use self::{pace::Pace, start::Start};
+use self::{pace::TransferRate, start::Start};
 use crate::realize::build::verify::Verified;
 
 /// The poll interval. It is shorter than the time after which `PostgreSQL` forgets the last message
@@ -61,7 +61,7 @@ const REACHED_FOR: Duration = Duration::from_secs(6);
 
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
-pub(crate) struct Target {
+pub(crate) struct CopyTarget {
     pub(crate) epoch: Epoch,
     pub(crate) role: Role,
     pub(crate) driver: DataDriver,
@@ -84,8 +84,8 @@ pub(crate) struct Target {
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
-pub(crate) struct Watched {
-    pub(crate) target: Target,
+pub(crate) struct CopyState {
+    pub(crate) target: CopyTarget,
     /// When the copy got its role.
     since: Instant,
     /// The addresses of the pods that have answered last, in the order of their selectors.
@@ -98,7 +98,7 @@ pub(crate) struct Watched {
     /// Whether the placement's objects are ready.
     is_ready: bool,
     pub(crate) start: Start,
-    pace: Pace,
+    pace: TransferRate,
     failures: u32,
     refuses_writes: bool,
     /// When a source was first seen to refuse writes.
@@ -138,7 +138,7 @@ pub(crate) fn selectors(verified: &Verified<'_>, driver: DataDriver) -> Vec<(Str
     selectors
 }
 
-impl Target {
+impl CopyTarget {
     /// The target of each data driver.
     pub(crate) fn all(verified: &Verified<'_>) -> Vec<Self> {
         let drivers = verified.spec().data_drivers();
@@ -207,14 +207,14 @@ pub(crate) fn edit_delay(role: Role) -> Duration {
     }
 }
 
-impl Watched {
+impl CopyState {
     /// Whether a follower is to copy at once, because a job has completed since the last call.
     pub(crate) fn take_new_result(&mut self) -> bool {
         let before = std::mem::replace(&mut self.polled_results, self.target.completed);
         before < self.target.completed && matches!(self.target.role, Role::Follower { .. })
     }
 
-    fn new(target: Target) -> Self {
+    fn new(target: CopyTarget) -> Self {
         let now = Instant::now();
         let copy = CopyReport {
             is_unproven: target.role == Role::Primary,
@@ -229,7 +229,7 @@ impl Watched {
             polled_results: 0,
             is_ready: true,
             start: Start::default(),
-            pace: Pace::default(),
+            pace: TransferRate::default(),
             failures: 0,
             refuses_writes: false,
             stopped: None,

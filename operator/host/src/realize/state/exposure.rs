@@ -47,9 +47,9 @@ const PUBLISHED_WITHIN: Duration = Duration::from_mins(10);
 
 /// The host names of one workload.
 #[derive(Default)]
-pub(super) struct Exposure {
+pub(super) struct TrafficState {
     /// The targets by host name. A standby has no targets.
-    targets: BTreeMap<String, Target>,
+    targets: BTreeMap<String, TrafficTarget>,
     /// The objects that store ACME challenges, as in the inventory. A standby orders its
     /// certificates too.
     challenge_stores: BTreeMap<String, ObjectId>,
@@ -66,7 +66,7 @@ pub(super) struct Exposure {
     gateways: BTreeMap<ObjectId, Value>,
 }
 
-struct Target {
+struct TrafficTarget {
     object: ObjectId,
     /// The backends of the target, in groups. Each group needs a ready replica.
     backends: Vec<Vec<ObjectId>>,
@@ -100,7 +100,7 @@ impl Workloads {
             let backends = spec.backend_groups(route).into_iter().map(ids).collect();
             Some((
                 route.host.clone(),
-                Target {
+                TrafficTarget {
                     object: ObjectId::of(manifest, namespace),
                     backends,
                     certificates: ids(spec.certificates_for(route).collect()),
@@ -223,7 +223,7 @@ impl Workloads {
     }
 }
 
-impl Exposure {
+impl TrafficState {
     fn parents(&self, live: &Live) -> BTreeSet<ObjectId> {
         self.targets
             .values()
@@ -232,7 +232,7 @@ impl Exposure {
     }
 
     /// Returns the objects whose status has the addresses of `target`.
-    fn balancers(&self, target: &Target, live: &Live) -> Vec<Value> {
+    fn balancers(&self, target: &TrafficTarget, live: &Live) -> Vec<Value> {
         let parents = target.parents(live);
         let gateways = parents
             .iter()
@@ -274,7 +274,7 @@ impl Exposure {
     /// balancer behind NAT.
     fn addresses(
         &self,
-        target: &Target,
+        target: &TrafficTarget,
         live: &Live,
         public: &BTreeMap<IpAddr, IpAddr>,
     ) -> BTreeSet<IpAddr> {
@@ -296,7 +296,7 @@ impl Exposure {
     }
 }
 
-impl Target {
+impl TrafficTarget {
     fn ready(&self, live: &Live) -> Option<u32> {
         let is_issued = |id| {
             live.get(id)

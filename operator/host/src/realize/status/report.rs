@@ -38,7 +38,7 @@ pub(super) enum Outcome<'a> {
 
 /// The facts, other than the objects' health, that decide whether the application can work.
 #[derive(Default)]
-pub(super) struct Surroundings {
+pub(super) struct ReportContext {
     /// Why the gateway does not reach the workload's Services.
     pub(super) unreachable: Option<String>,
     /// Why the primary takes no writes.
@@ -65,7 +65,7 @@ pub(super) fn build(
     key: &WorkloadKey,
     health: PlacementReport,
     outcome: Outcome<'_>,
-    surroundings: Surroundings,
+    surroundings: ReportContext,
 ) -> PlacementReport {
     let mut report = health;
     add_outcome(&mut report, outcome);
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     /// The report about two ready replicas, whose host name has these addresses.
-    fn report(addresses: &[&str], surroundings: Surroundings) -> PlacementReport {
+    fn report(addresses: &[&str], surroundings: ReportContext) -> PlacementReport {
         let health = PlacementReport {
             phase: PlacementPhase::Ready,
             ready: 2,
@@ -250,7 +250,7 @@ mod tests {
             &"acme/shop/web".parse().unwrap(),
             health,
             outcome,
-            Surroundings {
+            ReportContext {
                 host_names,
                 ..surroundings
             },
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn only_replicas_that_stop_without_an_update_are_a_fault() {
-        let ready = report(&["192.0.2.1"], Surroundings::default());
+        let ready = report(&["192.0.2.1"], ReportContext::default());
         let crashed = PlacementReport {
             phase: PlacementPhase::Applied,
             ready: 1,
@@ -281,11 +281,11 @@ mod tests {
 
     #[test]
     fn ready_objects_are_not_ready_without_gateway_writes_or_address() {
-        let unreachable = || Surroundings {
+        let unreachable = || ReportContext {
             unreachable: Some("no path".to_owned()),
-            ..Surroundings::default()
+            ..ReportContext::default()
         };
-        let unwritable = |others| Surroundings {
+        let unwritable = |others| ReportContext {
             unwritable: Some("read-only".to_owned()),
             ..others
         };
@@ -293,13 +293,13 @@ mod tests {
         let address = ["192.0.2.1"];
         for (report, phase, ready, message) in [
             (
-                report(&address, Surroundings::default()),
+                report(&address, ReportContext::default()),
                 PlacementPhase::Ready,
                 2,
                 "",
             ),
             (
-                report(&[], Surroundings::default()),
+                report(&[], ReportContext::default()),
                 PlacementPhase::Applied,
                 2,
                 no_address,
@@ -311,7 +311,7 @@ mod tests {
                 "no path",
             ),
             (
-                report(&address, unwritable(Surroundings::default())),
+                report(&address, unwritable(ReportContext::default())),
                 PlacementPhase::Applied,
                 0,
                 "read-only",

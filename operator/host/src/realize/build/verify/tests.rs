@@ -299,7 +299,7 @@ fn what_was_signed_to_be_tried_is_never_run_and_nothing_else_is_tried() {
     let verified = |command: &Command, is_trial| {
         let mut case = case();
         case.placement.proof = sign(&case.slice.federation.id, command);
-        let asked = Dereferenced {
+        let asked = VerifyInputs {
             is_trial,
             ..case.dereferenced()
         };
@@ -329,7 +329,7 @@ fn a_host_that_cannot_make_fences_refuses_what_asks_for_them() {
         image: "hanse-operator:1".into(),
         ask: "hanse:7444".into(),
     };
-    let asked = Dereferenced {
+    let asked = VerifyInputs {
         fence: Some(&image),
         ..case.dereferenced()
     };
@@ -343,7 +343,7 @@ fn only_a_new_workload_leaves_its_users_to_the_cluster() {
         ask: "hanse:7444".into(),
     };
     let inventory_after = |case: &Case, assigns_users| {
-        let asked = Dereferenced {
+        let asked = VerifyInputs {
             assigns_users,
             fence: Some(&image),
             ..case.dereferenced()

@@ -15,7 +15,7 @@ type Reading = (Instant, u64);
 /// The rate at which a follower receives data. The measurement covers the last one or two days, or
 /// all the time since the first copy or since the count began again.
 #[derive(Default)]
-pub(super) struct Pace {
+pub(super) struct TransferRate {
     start: Option<Reading>,
     /// The reading that becomes `start` once it is a day old.
     next: Option<Reading>,
@@ -24,7 +24,7 @@ pub(super) struct Pace {
     last: Option<Reading>,
 }
 
-impl Pace {
+impl TransferRate {
     pub(super) fn note(&mut self, now: Instant, count: u64) {
         let reading = Some((now, count));
         match self.last {
@@ -59,7 +59,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_copy_and_the_bytes_before_a_restart_do_not_count() {
-        let (mut pace, start) = (Pace::default(), Instant::now());
+        let (mut pace, start) = (TransferRate::default(), Instant::now());
         let estimates = [
             (0, 9_000_000),
             (1, 9_001_000),

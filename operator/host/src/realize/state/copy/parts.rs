@@ -9,12 +9,12 @@ use hanse_core::{
 };
 use tokio::time::Instant;
 
-use super::{Polled, Target, Watched, start::Pods};
+use super::{CopyState, CopyTarget, Polled, start::Pods};
 use crate::realize::state::Workloads;
 
-impl Watched {
+impl CopyState {
     /// Returns the state for `target`, continued from the state `before`.
-    fn after(before: Option<Self>, target: Target) -> Self {
+    fn after(before: Option<Self>, target: CopyTarget) -> Self {
         let mut watched = match before {
             Some(watched) if watched.target.epoch == target.epoch => watched,
             before => {
@@ -64,7 +64,7 @@ impl Watched {
 impl Workloads {
     /// Records the role of a placement that was just applied. Without a target the copy is no
     /// longer polled.
-    pub(crate) fn learn_copy(&self, key: &WorkloadKey, targets: Vec<Target>) {
+    pub(crate) fn learn_copy(&self, key: &WorkloadKey, targets: Vec<CopyTarget>) {
         if targets.is_empty() {
             self.with(key, |state| Some(std::mem::take(&mut state.copies)));
             return;
@@ -75,7 +75,7 @@ impl Workloads {
                 let known = before
                     .extract_if(.., |part| part.target.driver == target.driver)
                     .next();
-                state.copies.push(Watched::after(known, target));
+                state.copies.push(CopyState::after(known, target));
             }
         });
         self.copy_added.notify_one();
@@ -85,7 +85,7 @@ impl Workloads {
     /// not use that copy.
     pub(crate) fn forget_copy_outside(&self, key: &WorkloadKey, namespace: &str) {
         self.with(key, |state| {
-            let is_inside = |part: &Watched| part.target.namespace == namespace;
+            let is_inside = |part: &CopyState| part.target.namespace == namespace;
             state.copies.retain(is_inside);
             Some(())
         });
@@ -93,8 +93,8 @@ impl Workloads {
 
     /// Records the answer to a poll of `asked`, unless the copy has other pods by now. Returns
     /// whether the workload needs a round.
-    pub(crate) fn note_poll(&self, key: &WorkloadKey, asked: &Target, polled: Polled) -> bool {
-        let note = |part: &mut Watched| {
+    pub(crate) fn note_poll(&self, key: &WorkloadKey, asked: &CopyTarget, polled: Polled) -> bool {
+        let note = |part: &mut CopyState| {
             if part.target.namespace == asked.namespace && part.target.selectors == asked.selectors
             {
                 return part.note(polled);
@@ -111,7 +111,7 @@ impl Workloads {
         &self,
         key: &WorkloadKey,
         epoch: Epoch,
-        visit: impl FnOnce(&mut Watched) -> Option<T>,
+        visit: impl FnOnce(&mut CopyState) -> Option<T>,
     ) -> Option<T> {
         self.with_parts(key, epoch, |parts| visit(parts.first_mut()?))
     }
@@ -123,7 +123,7 @@ impl Workloads {
         key: &WorkloadKey,
         epoch: Epoch,
         driver: DataDriver,
-        visit: impl FnOnce(&mut Watched) -> T,
+        visit: impl FnOnce(&mut CopyState) -> T,
     ) -> Option<T> {
         self.with_parts(key, epoch, |parts| {
             parts
@@ -137,7 +137,7 @@ impl Workloads {
         &self,
         key: &WorkloadKey,
         epoch: Epoch,
-        visit: impl FnOnce(&mut [Watched]) -> Option<T>,
+        visit: impl FnOnce(&mut [CopyState]) -> Option<T>,
     ) -> Option<T> {
         self.with(key, |state| {
             if state.copies.first()?.target.epoch != epoch {
@@ -147,7 +147,7 @@ impl Workloads {
         })
     }
 
-    fn for_each_part(&self, key: &WorkloadKey, visit: impl FnMut(&mut Watched)) {
+    fn for_each_part(&self, key: &WorkloadKey, visit: impl FnMut(&mut CopyState)) {
         self.with(key, |state| {
             state.copies.iter_mut().for_each(visit);
             Some(())
@@ -206,7 +206,7 @@ impl Workloads {
     /// Why the primary of this epoch takes no writes, as far as its pods have said.
     pub(crate) fn why_unwritable(&self, key: &WorkloadKey, epoch: Epoch) -> Option<String> {
         self.with_parts(key, epoch, |parts| {
-            parts.iter().find_map(Watched::why_unwritable)
+            parts.iter().find_map(CopyState::why_unwritable)
         })
     }
 

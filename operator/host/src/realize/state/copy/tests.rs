@@ -3,8 +3,8 @@ use hanse_core::id::WorkloadKey;
 use super::*;
 use crate::realize::state::Workloads;
 
-fn target(driver: DataDriver, role: Role) -> Target {
-    Target {
+fn target(driver: DataDriver, role: Role) -> CopyTarget {
+    CopyTarget {
         epoch: Epoch(1),
         role,
         driver,
@@ -22,8 +22,8 @@ fn target(driver: DataDriver, role: Role) -> Target {
     }
 }
 
-fn follower(driver: DataDriver, handover: Option<Epoch>) -> Watched {
-    Watched::new(target(driver, Role::Follower { handover }))
+fn follower(driver: DataDriver, handover: Option<Epoch>) -> CopyState {
+    CopyState::new(target(driver, Role::Follower { handover }))
 }
 
 fn aged(seconds: u64) -> Sample {
@@ -34,7 +34,7 @@ fn aged(seconds: u64) -> Sample {
 }
 
 /// The state after a poll `second`s after the role began.
-fn poll(watched: &mut Watched, second: u64, sample: Sample) -> CopyReport {
+fn poll(watched: &mut CopyState, second: u64, sample: Sample) -> CopyReport {
     watched.note(Polled {
         began: watched.since + Duration::from_secs(second),
         began_ms: 100_000 + second * 1_000,
@@ -111,7 +111,7 @@ async fn a_promoted_database_is_unwritable_until_it_says_otherwise() {
     let replica = target(DataDriver::CloudNativePG, Role::Follower { handover: None });
     workloads.learn_copy(&key, vec![replica.clone()]);
     answer(false);
-    let promoted = Target {
+    let promoted = CopyTarget {
         epoch: Epoch(2),
         role: Role::Primary,
         ..replica
@@ -127,7 +127,7 @@ async fn a_promoted_database_is_unwritable_until_it_says_otherwise() {
 
 #[tokio::test]
 async fn an_answer_without_gauges_leaves_the_position_of_a_promotion() {
-    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let mut watched = CopyState::new(target(DataDriver::CloudNativePG, Role::Primary));
     let promoted = |position| Sample {
         position,
         timeline: 2,
@@ -140,7 +140,7 @@ async fn an_answer_without_gauges_leaves_the_position_of_a_promotion() {
 
 #[tokio::test]
 async fn commits_still_wait_in_a_primary_that_has_no_connection_left_for_the_query() {
-    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let mut watched = CopyState::new(target(DataDriver::CloudNativePG, Role::Primary));
     let probe = watched.target.probe;
     let waiting = |flag| {
         probe.read(&format!(
@@ -154,7 +154,7 @@ async fn commits_still_wait_in_a_primary_that_has_no_connection_left_for_the_que
 
 #[tokio::test]
 async fn a_primary_that_is_down_does_not_count_as_waiting_for_a_follower() {
-    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let mut watched = CopyState::new(target(DataDriver::CloudNativePG, Role::Primary));
     let probe = watched.target.probe;
     let waiting = probe.read("cnpg_hanse_timeline 1\ncnpg_hanse_commits_wait 1\n");
     watched.is_ready = false;
@@ -212,8 +212,8 @@ async fn a_database_with_volumes_is_as_old_as_its_older_part_and_needs_their_las
     );
 }
 
-fn follower_in(namespace: &str, selectors: &[&str]) -> Target {
-    Target {
+fn follower_in(namespace: &str, selectors: &[&str]) -> CopyTarget {
+    CopyTarget {
         namespace: namespace.to_owned(),
         selectors: selectors.iter().map(|it| (*it).to_owned()).collect(),
         ..target(DataDriver::Volumes, Role::Follower { handover: None })
@@ -222,7 +222,7 @@ fn follower_in(namespace: &str, selectors: &[&str]) -> Target {
 
 /// Notes that the pods of `asked` have a new copy, and returns whether the report calls the
 /// workload's copy current.
-fn is_current_after_answer(workloads: &Workloads, key: &WorkloadKey, asked: &Target) -> bool {
+fn is_current_after_answer(workloads: &Workloads, key: &WorkloadKey, asked: &CopyTarget) -> bool {
     let polled = Polled {
         began: Instant::now(),
         began_ms: 100_000,
