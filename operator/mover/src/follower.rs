@@ -31,7 +31,7 @@ use crate::{
     files::volume,
     store::{
         Store, archive,
-        state::{Delivery, Received, Round, Staged, Step},
+        state::{Delivery, Received, Round, RoundStep, Staged},
         upkeep,
     },
 };
@@ -130,7 +130,7 @@ impl Follower {
 
     /// Fetches this mover's part of a round into the store, and runs every check that could reject
     /// the part.
-    pub(crate) fn stage(&mut self, round: &Round) -> Result<Step> {
+    pub(crate) fn stage(&mut self, round: &Round) -> Result<RoundStep> {
         let delivery = self.deliver(round.handover.is_some(), Some(round))?;
         self.save_replaced_files(&delivery)?;
         let (store, volumes) = (&mut self.store, &self.paths.volumes);
@@ -139,9 +139,9 @@ impl Follower {
         let outgoing = store.state().outgoing(arriving.files);
         let is_removal = outgoing.is_some_and(|copy| copy.listed.reason == Reason::BeforeRemoval);
         let step = if is_removal {
-            Step::StoredFewerFiles
+            RoundStep::StoredFewerFiles
         } else {
-            Step::Stored
+            RoundStep::Stored
         };
         let round = round.clone();
         store.update(|state| {
@@ -199,7 +199,7 @@ impl Follower {
                 .older
                 .last_mut()
                 .filter(|older| Some(older.snapshot) == before.map(|copy| copy.snapshot));
-            if let Some(outgoing) = outgoing.filter(|_| furthest == Step::StoredFewerFiles) {
+            if let Some(outgoing) = outgoing.filter(|_| furthest == RoundStep::StoredFewerFiles) {
                 outgoing.listed.reason = Reason::BeforeRemoval;
             }
         })?;

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use rustic_core::{Id, ReadSource, TreeId, repofile::SnapshotFile};
 
 use self::{
-    gathering::Gathering,
+    gathering::SharedPause,
     pause::Pause,
     snapshot::Snapshots,
     source::{Finished, Source},
@@ -34,8 +34,8 @@ use crate::{
     },
     base::{gaps::Gaps, identity::Position, orders, problem},
     files::{fingerprints::Fingerprints, volume},
-    follower::siblings::{Part, Siblings},
-    store::{archive, state::Step},
+    follower::siblings::{RoundParticipant, Siblings},
+    store::{archive, state::RoundStep},
     wire::{
         handshake,
         link::Link,
@@ -73,7 +73,7 @@ pub struct Primary {
 struct Served {
     paths: Paths,
     source: Mutex<Source>,
-    gathering: Gathering,
+    gathering: SharedPause,
     baselines: Mutex<Baselines>,
     /// Held by the pass that reads a large directory.
     turn: Mutex<()>,
@@ -98,7 +98,7 @@ impl Primary {
     ) -> Result<Self> {
         let served = Arc::new(Served {
             source: Mutex::new(Source::take_over(&paths, siblings.as_deref())?),
-            gathering: Gathering::new(&paths, max_pause),
+            gathering: SharedPause::new(&paths, max_pause),
             baselines: Mutex::default(),
             turn: Mutex::default(),
             snapshots,
@@ -176,10 +176,11 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
     };
     let made = match served.siblings.as_deref().zip(request.round) {
         Some((siblings, round)) => {
-            let made = problem::contain(|| copy.make(Part::begin(siblings, round)?, offered));
+            let made =
+                problem::contain(|| copy.make(RoundParticipant::begin(siblings, round)?, offered));
             made.inspect_err(|error| siblings.fail(round, error))?
         }
-        None => copy.make(Part::default(), offered)?,
+        None => copy.make(RoundParticipant::default(), offered)?,
     };
     let gaps = made.gaps;
     ensure!(
@@ -213,7 +214,7 @@ struct Copying<'a> {
 }
 
 /// A snapshot in the follower's repository.
-struct Made {
+struct SentSnapshot {
     snapshot: Id,
     tree: TreeId,
     gaps: Gaps,
@@ -222,7 +223,7 @@ struct Made {
 }
 
 impl Copying<'_> {
-    fn make(&self, mut part: Part<'_>, position: Position) -> Result<Made> {
+    fn make(&self, mut part: RoundParticipant<'_>, position: Position) -> Result<SentSnapshot> {
         let Served {
             paths,
             snapshots,
@@ -240,7 +241,7 @@ impl Copying<'_> {
             // have captured, so its files are no older than the files of the other sets, which may
             // refer to them.
             _ if pauses && is_shared => {
-                part.meet(Step::Captured, || self.check_link())?;
+                part.meet(RoundStep::Captured, || self.check_link())?;
                 self.live()
             }
             Some(snapshots) => self.of_snapshots(snapshots, pauses.then_some(part), position),
@@ -253,16 +254,16 @@ impl Copying<'_> {
     /// sets are copied at the same point in time.
     fn in_a_pause<T>(
         &self,
-        mut part: Part<'_>,
+        mut part: RoundParticipant<'_>,
         capture: impl FnOnce(&Pause) -> Result<T>,
     ) -> Result<T> {
-        part.meet(Step::Sent, || self.check_link())?;
+        part.meet(RoundStep::Sent, || self.check_link())?;
         part.await_first(|| self.check_link())?;
         let mut turn = self.served.gathering.pauses.turn()?;
-        part.meet(Step::Ready, || self.check_link())?;
+        part.meet(RoundStep::Ready, || self.check_link())?;
         turn.during(&self.served.paths.store, |pause| {
             let captured = capture(pause)?;
-            part.meet(Step::Captured, || pause.check())?;
+            part.meet(RoundStep::Captured, || pause.check())?;
             Ok(captured)
         })
     }
@@ -272,7 +273,7 @@ impl Copying<'_> {
         Ok(())
     }
 
-    fn live(&self) -> Result<Made> {
+    fn live(&self) -> Result<SentSnapshot> {
         let is_last = self.request.is_last;
         let reads_all = is_last && volume::hides_mapped_writes(&self.served.paths.volumes)?;
         let (mut parent, mut passes) = (self.request.parent.filter(|_| !reads_all), 0);
@@ -280,7 +281,7 @@ impl Copying<'_> {
             let (scanned, snapshot) = self.send_changes(parent)?;
             (parent, passes) = (Some(*snapshot.id), passes + 1);
             if !(scanned.gaps.is_busy || scanned.has_lost_entry) || passes == MAX_PASSES {
-                return Ok(Made {
+                return Ok(SentSnapshot {
                     snapshot: *snapshot.id,
                     tree: snapshot.tree,
                     gaps: scanned.gaps,
@@ -317,7 +318,7 @@ impl Copying<'_> {
         Ok((scanned, snapshot))
     }
 
-    fn of_one_moment(&self, part: Part<'_>) -> Result<Made> {
+    fn of_one_moment(&self, part: RoundParticipant<'_>) -> Result<SentSnapshot> {
         let seat = self.served.gathering.enter(self.request.round);
         let (first, parent) = self.send_files_at_rest()?;
         let moment = seat.moment(first, part, &self.served.paths, || self.check_link())?;
@@ -332,7 +333,7 @@ impl Copying<'_> {
         let gaps = scan.gaps()?;
         ensure!(!gaps.is_busy, "{gaps}");
         let snapshot = snapshot?;
-        Ok(Made {
+        Ok(SentSnapshot {
             snapshot: *snapshot.id,
             tree: snapshot.tree,
             gaps,
@@ -345,9 +346,9 @@ impl Copying<'_> {
     fn of_snapshots(
         &self,
         snapshots: &Snapshots,
-        part: Option<Part<'_>>,
+        part: Option<RoundParticipant<'_>>,
         position: Position,
-    ) -> Result<Made> {
+    ) -> Result<SentSnapshot> {
         let paths = &self.served.paths;
         let order = match part {
             Some(part) => self.in_a_pause(part, |pause| {
@@ -358,7 +359,7 @@ impl Copying<'_> {
             None => snapshots.order(paths)?,
         };
         let outcome = order.copy(paths, self.link, self.request.clone(), position)?;
-        Ok(Made {
+        Ok(SentSnapshot {
             snapshot: outcome.snapshot,
             tree: outcome.tree,
             gaps: outcome.gaps,

@@ -17,7 +17,7 @@ use crate::{
     base::older::Listed,
     follower::loan::Lender,
     primary::snapshot::Snapshots,
-    wire::net::{self, Until},
+    wire::net::{self, DeadlineReader},
 };
 
 /// The maximum number of open connections: the kubelet, the operator and Prometheus, with ample
@@ -94,7 +94,7 @@ pub(crate) fn start(listener: TcpListener, status: Arc<Mutex<Status>>) -> io::Re
 fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
     stream.set_write_timeout(Some(TIMEOUT))?;
     let mut reader =
-        BufReader::new(Until(stream, Instant::now() + TIMEOUT).take(MAX_REQUEST_BYTES));
+        BufReader::new(DeadlineReader(stream, Instant::now() + TIMEOUT).take(MAX_REQUEST_BYTES));
     let mut lines = reader.by_ref().lines();
     let request = lines.next().transpose()?.unwrap_or_default();
     while lines

@@ -61,7 +61,7 @@ const COMPRESSION: i32 = 1;
 
 pub(crate) type Indexed = Repository<IndexedFullStatus>;
 /// A repository that is open for writing a snapshot. Its index has only the ids of the chunks.
-pub(crate) type Target = Repository<IndexedIdsStatus>;
+pub(crate) type WritableRepository = Repository<IndexedIdsStatus>;
 
 pub(crate) struct Store {
     directory: PathBuf,
@@ -151,7 +151,7 @@ impl Store {
         }
     }
 
-    pub(crate) fn target(&self) -> Result<Target> {
+    pub(crate) fn target(&self) -> Result<WritableRepository> {
         self.repository()?.to_indexed_ids().map_err(of_rustic)
     }
 
@@ -169,7 +169,7 @@ pub(crate) fn open_existing(files: Local) -> Result<Repository<OpenStatus>> {
 
 /// Makes a snapshot of the `files` below `volumes`. It reads the files that differ from `parent`.
 pub(crate) fn archive<S>(
-    repository: &Target,
+    repository: &WritableRepository,
     files: &S,
     parent: Option<Id>,
     volumes: &Path,

@@ -10,7 +10,7 @@ use rustic_core::{Credentials, FileType, Id, ReadSource, Repository, repofile::S
 use crate::{
     base::problem::of_rustic,
     store::{
-        Target, archive,
+        WritableRepository, archive,
         backend::{self, Files},
         cache,
     },
@@ -40,7 +40,7 @@ where
 }
 
 /// Opens the repository of the follower that has sent `request`.
-pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
+pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<WritableRepository> {
     backend::repository(Remote {
         caches: true,
         ..Remote::new(link.clone())

@@ -17,7 +17,7 @@ use crate::{
         fingerprints::{Baseline, Fingerprints, Unchanged},
         survey::Inode,
     },
-    store::Target,
+    store::WritableRepository,
 };
 
 /// The maximum number of baselines: one for each follower that a primary serves, and as many again
@@ -45,7 +45,7 @@ impl Baselines {
 /// The parent snapshot of a pass, and the fingerprints that show which directories have changed
 /// since then.
 pub(crate) struct Reuse {
-    pub repository: Arc<Target>,
+    pub repository: Arc<WritableRepository>,
     pub baseline: Baseline,
     pub fingerprints: Arc<Fingerprints>,
 }

@@ -22,7 +22,7 @@ use crate::{
     },
     store::{
         Store,
-        state::{Arriving, Delivery, Received, State},
+        state::{Delivery, PendingRestore, Received, State},
         validation::KnownTrees,
     },
 };
@@ -42,7 +42,7 @@ pub(crate) fn admit(
     volumes: &Path,
     delivery: &Delivery,
     memory: &mut Memory,
-) -> Result<Option<Arriving>> {
+) -> Result<Option<PendingRestore>> {
     let Delivery { copy, discard, .. } = *delivery;
     let position = delivery.position.clone();
     let position = position.unwrap_or_else(|| Position::start(copy.dataset));
@@ -90,7 +90,7 @@ pub(crate) fn admit(
         store.update(|state| state.incomplete = Some(copy))?;
         return Ok(None);
     }
-    Ok(Some(Arriving {
+    Ok(Some(PendingRestore {
         identity: Identity {
             position,
             content: Content::Equal(outline.newest),
@@ -219,7 +219,7 @@ pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
         }
     }
     store.update(|state| {
-        state.arriving = state.pending.map(|_| Arriving {
+        state.arriving = state.pending.map(|_| PendingRestore {
             identity: identity.with(Content::Equal(SystemTime::now())),
             gaps: Gaps::default(),
             files: 0,
@@ -231,7 +231,7 @@ pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
 fn conclude(
     store: &mut Store,
     volumes: &Path,
-    (copy, arriving): (Received, Arriving),
+    (copy, arriving): (Received, PendingRestore),
     restored: Result<Gaps>,
 ) -> Result<Gaps> {
     if restored.is_ok() {

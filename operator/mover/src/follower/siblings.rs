@@ -5,8 +5,8 @@
 //! primary for that round. The primary's movers pause the application together. The follower's
 //! movers restore their parts only once all parts are in their stores.
 //!
-//! No mover decides for another mover. Each mover records its own [`Step`], and polls its siblings
-//! for their steps.
+//! No mover decides for another mover. Each mover records its own [`RoundStep`], and polls its
+//! siblings for their steps.
 
 use std::{
     collections::VecDeque,
@@ -27,7 +27,7 @@ use crate::{
         orders,
         problem::{self, Failure},
     },
-    store::state::{self, Round, Step},
+    store::state::{self, Round, RoundStep},
     wire::{handshake, link::Link, net},
 };
 
@@ -52,7 +52,7 @@ const JOINS_WITHIN: Duration = Duration::from_secs(15);
 #[derive(Clone, Serialize, Deserialize)]
 enum Progress {
     Absent,
-    At(Step),
+    At(RoundStep),
     /// The round shares the pause of the round with this id.
     RidesWith(Id),
     Failed(Failure),
@@ -66,13 +66,13 @@ enum Question {
     Begin(Round),
     /// Asks for the mover's [`Progress`] in a round. The mover answers at once if it has reached
     /// the step.
-    Progress(Id, Step),
-    /// Asks for the mover's [`Recollection`] of the sibling with this address.
+    Progress(Id, RoundStep),
+    /// Asks for the mover's [`SiblingRecord`] of the sibling with this address.
     Recall(String),
 }
 
 #[derive(Serialize, Deserialize)]
-struct Recollection {
+struct SiblingRecord {
     /// Whether the answering mover's volumes have the workload's data.
     has_data: bool,
     /// Whether the sibling in the question took part in the last copy.
@@ -82,20 +82,20 @@ struct Recollection {
 /// The final result of a follower's round.
 pub(crate) enum Verdict {
     /// Every mover has stored its part. The value is the highest step of any mover.
-    Complete(Step),
+    Complete(RoundStep),
     /// The round has failed: a mover will never store its part.
     Void(anyhow::Error),
 }
 
 #[derive(Default)]
-struct Board {
+struct RoundProgress {
     rounds: VecDeque<(Id, Progress)>,
     is_idle: bool,
     /// The round that the first mover has begun, until the follower's loop takes it.
     next: Option<Round>,
 }
 
-impl Board {
+impl RoundProgress {
     fn progress(&self, round: Id) -> Progress {
         let found = self.rounds.iter().find(|(id, _)| *id == round);
         found.map_or(Progress::Absent, |(_, progress)| progress.clone())
@@ -116,7 +116,7 @@ pub(crate) struct Siblings {
     /// those pods.
     pub is_shared: bool,
     paths: Paths,
-    board: Mutex<Board>,
+    board: Mutex<RoundProgress>,
     changed: Condvar,
 }
 
@@ -168,7 +168,7 @@ impl Siblings {
         others.map(sibling).collect()
     }
 
-    pub(crate) fn reach(&self, round: Id, step: Step) {
+    pub(crate) fn reach(&self, round: Id, step: RoundStep) {
         self.board.lock().note(round, Progress::At(step));
         self.changed.notify_all();
     }
@@ -195,7 +195,7 @@ impl Siblings {
             as_of: SystemTime::now(),
             movers,
         };
-        self.reach(round.id, Step::Begun);
+        self.reach(round.id, RoundStep::Begun);
         let begun = others.iter_mut().try_for_each(|other| {
             ensure!(
                 other.ask::<bool>(&Question::Begin(round.clone()))?,
@@ -226,11 +226,11 @@ impl Siblings {
     pub(crate) fn verdict(&self, round: &Round) -> Result<Verdict> {
         let (current, mut movers) = (self.all()?, round.movers.clone());
         movers.retain(|mover| current.contains(mover));
-        let mut furthest = Step::Stored;
+        let mut furthest = RoundStep::Stored;
         for mut other in self.others(&movers) {
             loop {
-                match other.ask(&Question::Progress(round.id, Step::Stored))? {
-                    Progress::At(step) if step < Step::Stored => {}
+                match other.ask(&Question::Progress(round.id, RoundStep::Stored))? {
+                    Progress::At(step) if step < RoundStep::Stored => {}
                     Progress::At(step) => break furthest = furthest.max(step),
                     Progress::Failed(failure) => return Ok(Verdict::Void(failure.into_error())),
                     Progress::Absent | Progress::RidesWith(_) => {
@@ -250,7 +250,7 @@ impl Siblings {
     pub(crate) fn is_new_set(&self) -> Result<bool> {
         let mut has_data = false;
         for mut other in self.others(&self.all()?) {
-            let answer: Recollection = other.ask(&Question::Recall(self.own.clone()))?;
+            let answer: SiblingRecord = other.ask(&Question::Recall(self.own.clone()))?;
             if answer.had_part {
                 return Ok(false);
             }
@@ -267,7 +267,7 @@ impl Siblings {
             .into_iter()
             .partition(|mover| *mover == self.own || known.contains(mover));
         for mut other in self.others(&new) {
-            let answer = other.ask::<Recollection>(&Question::Recall(self.own.clone()));
+            let answer = other.ask::<SiblingRecord>(&Question::Recall(self.own.clone()));
             if answer.is_ok_and(|answer| answer.has_data) {
                 movers.push(other.address);
             }
@@ -290,7 +290,7 @@ impl Siblings {
                 }
                 Question::Recall(mover) => {
                     let state = state::load(&self.paths.store)?;
-                    let answer = Recollection {
+                    let answer = SiblingRecord {
                         has_data: state.identity.is_some(),
                         had_part: state.movers.contains(&mover),
                     };
@@ -311,21 +311,21 @@ impl Siblings {
         let mut board = self.board.lock();
         let was_idle = std::mem::take(&mut board.is_idle);
         if was_idle {
-            board.note(round.id, Progress::At(Step::Begun));
+            board.note(round.id, Progress::At(RoundStep::Begun));
             board.next = Some(round);
             self.changed.notify_all();
         }
         was_idle
     }
 
-    fn await_step(&self, round: Id, step: Step) -> Result<Progress> {
+    fn await_step(&self, round: Id, step: RoundStep) -> Result<Progress> {
         let mut board = self.board.lock();
-        if step >= Step::Stored && matches!(board.progress(round), Progress::Absent) {
+        if step >= RoundStep::Stored && matches!(board.progress(round), Progress::Absent) {
             let stored = state::load(&self.paths.store)?.stored;
             let stored = stored.filter(|(id, _)| *id == round);
             return Ok(stored.map_or(Progress::Absent, |(_, step)| Progress::At(step)));
         }
-        let is_awaited = |board: &mut Board| match board.progress(round) {
+        let is_awaited = |board: &mut RoundProgress| match board.progress(round) {
             Progress::Absent => true,
             Progress::At(reached) => reached < step,
             Progress::RidesWith(_) | Progress::Failed(_) => false,
@@ -381,14 +381,14 @@ impl Sibling<'_> {
 /// The participation of one of the primary's movers in a round. For a mover without siblings, the
 /// methods never wait.
 #[derive(Default)]
-pub(crate) struct Part<'a> {
+pub(crate) struct RoundParticipant<'a> {
     round: Option<(&'a Siblings, Id, Instant)>,
     others: Vec<Sibling<'a>>,
 }
 
-impl<'a> Part<'a> {
+impl<'a> RoundParticipant<'a> {
     pub(crate) fn begin(siblings: &'a Siblings, round: Id) -> Result<Self> {
-        siblings.reach(round, Step::Begun);
+        siblings.reach(round, RoundStep::Begun);
         Ok(Self {
             round: Some((siblings, round, Instant::now())),
             others: siblings.others(&siblings.all()?),
@@ -397,7 +397,7 @@ impl<'a> Part<'a> {
 
     /// A barrier: records that this mover has reached `step`, and waits until all siblings have
     /// reached it. An error from `go_on` aborts the wait.
-    pub(crate) fn meet(&mut self, step: Step, go_on: impl Fn() -> Result<()>) -> Result<()> {
+    pub(crate) fn meet(&mut self, step: RoundStep, go_on: impl Fn() -> Result<()>) -> Result<()> {
         if let Some((siblings, round, _)) = self.round {
             siblings.reach(round, step);
         }
@@ -415,7 +415,7 @@ impl<'a> Part<'a> {
         if self.is_first() {
             return Ok(None);
         }
-        self.await_step(0, Step::Ready, &go_on)
+        self.await_step(0, RoundStep::Ready, &go_on)
     }
 
     /// In the first mover, tells the siblings that the round `rider` shares the pause of this
@@ -435,7 +435,7 @@ impl<'a> Part<'a> {
     fn await_step(
         &mut self,
         other: usize,
-        step: Step,
+        step: RoundStep,
         go_on: &impl Fn() -> Result<()>,
     ) -> Result<Option<Id>> {
         let (_, round, began) = self.round.context("a sibling needs a round")?;

@@ -1,9 +1,9 @@
 //! Shares one pause among all followers that request a copy at about the same time.
 //!
-//! Each request registers as a [`Seat`], and waits for a pause after its first pass. The request
-//! that gets the [`Turn`] runs the pause, and the other waiting requests, the *riders*, share the
-//! result. Among siblings, the first mover chooses the riders, so that all sets of a follower are
-//! copied at the same point in time.
+//! Each request registers as a [`Registration`], and waits for a pause after its first pass. The
+//! request that gets the [`Turn`] runs the pause, and the other waiting requests, the *riders*,
+//! share the result. Among siblings, the first mover chooses the riders, so that all sets of a
+//! follower are copied at the same point in time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -16,12 +16,12 @@ use crate::{
     backup::{at_rest::AtRest, moment::Moment, shadow::Shadows},
     base::problem::{Failure, NoMoment},
     files::survey::Inode,
-    follower::siblings::Part,
+    follower::siblings::RoundParticipant,
     primary::{
         capture::Capture,
         pause::{Pauses, Turn},
     },
-    store::state::Step,
+    store::state::RoundStep,
 };
 
 /// The longest wait for the first passes of other followers.
@@ -30,16 +30,16 @@ const GATHERS_FOR: Duration = Duration::from_secs(1);
 /// The files that a pause captured, or the reason why the pause failed.
 type Outcome = Result<Arc<Moment>, Failure>;
 
-pub(crate) struct Gathering {
+pub(crate) struct SharedPause {
     pub pauses: Pauses,
     /// The shadows of the large files. Only the request that runs the pause locks them.
     shadows: Mutex<Shadows>,
-    room: Mutex<Room>,
+    room: Mutex<PendingRequests>,
     seated: Condvar,
 }
 
 #[derive(Default)]
-struct Room {
+struct PendingRequests {
     /// The requests that have arrived and have no `Moment` yet.
     requests: Vec<Arc<Mutex<Request>>>,
     /// The files with a shadow.
@@ -58,13 +58,13 @@ struct Request {
     given: Vec<(Option<Id>, Outcome)>,
 }
 
-/// The registration of one request. Dropping it removes the request from the `Gathering`.
-pub(crate) struct Seat<'a> {
-    gathering: &'a Gathering,
+/// The registration of one request. Dropping it removes the request from the `SharedPause`.
+pub(crate) struct Registration<'a> {
+    gathering: &'a SharedPause,
     request: Arc<Mutex<Request>>,
 }
 
-impl Drop for Seat<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         self.gathering
             .room
@@ -75,7 +75,7 @@ impl Drop for Seat<'_> {
     }
 }
 
-impl Gathering {
+impl SharedPause {
     pub(crate) fn new(paths: &Paths, max_pause: Duration) -> Self {
         Self {
             pauses: Pauses::up_to(max_pause),
@@ -90,13 +90,13 @@ impl Gathering {
     }
 
     /// Registers a request. Call this method before the request's first pass.
-    pub(crate) fn enter(&self, round: Option<Id>) -> Seat<'_> {
+    pub(crate) fn enter(&self, round: Option<Id>) -> Registration<'_> {
         let request = Arc::new(Mutex::new(Request {
             round,
             ..Request::default()
         }));
         self.room.lock().requests.push(request.clone());
-        Seat {
+        Registration {
             gathering: self,
             request,
         }
@@ -110,8 +110,9 @@ impl Gathering {
     }
 
     fn await_others(&self) {
-        let is_sending =
-            |room: &mut Room| room.requests.iter().any(|request| !request.lock().is_ready);
+        let is_sending = |room: &mut PendingRequests| {
+            room.requests.iter().any(|request| !request.lock().is_ready)
+        };
         self.seated
             .wait_while_for(&mut self.room.lock(), is_sending, GATHERS_FOR);
     }
@@ -124,18 +125,18 @@ fn passes_of(requests: &[Arc<Mutex<Request>>]) -> Vec<AtRest> {
         .collect()
 }
 
-impl Seat<'_> {
+impl Registration<'_> {
     /// Returns a [`Moment`] from after the first pass `sent`, by running a pause or by sharing the
     /// pause of another request. An error from `go_on` aborts the wait.
     pub(crate) fn moment(
         self,
         sent: AtRest,
-        mut part: Part<'_>,
+        mut part: RoundParticipant<'_>,
         paths: &Paths,
         go_on: impl Fn() -> Result<()>,
     ) -> Result<Arc<Moment>> {
         self.request.lock().sent = Some(sent);
-        part.meet(Step::Sent, &go_on)?;
+        part.meet(RoundStep::Sent, &go_on)?;
         {
             let _room = self.gathering.room.lock();
             self.request.lock().is_ready = true;
@@ -162,7 +163,7 @@ impl Seat<'_> {
     fn lead(
         &self,
         mut turn: Turn<'_>,
-        mut part: Part<'_>,
+        mut part: RoundParticipant<'_>,
         paths: &Paths,
         go_on: impl Fn() -> Result<()>,
     ) -> Result<Outcome> {
@@ -171,7 +172,7 @@ impl Seat<'_> {
         let (mut shadows, is_seated) = (gathering.shadows.lock(), |request: &Request| {
             request.sent.is_some()
         });
-        part.meet(Step::Ready, &go_on)?;
+        part.meet(RoundStep::Ready, &go_on)?;
         let mut capture = Capture::new(paths, &mut shadows)?;
         let passes = passes_of(&gathering.waiting(is_seated));
         turn.rehearse(|limit| capture.rehearse(&passes, limit))?;
@@ -180,15 +181,15 @@ impl Seat<'_> {
             gathering.await_others();
             riders = gathering.waiting(|request| request.is_ready && request.given.is_empty());
         }
-        part.meet(Step::Measured, &go_on)?;
+        part.meet(RoundStep::Measured, &go_on)?;
         // Every request that the first mover chose as a rider has been waiting in this mover since
-        // before `Step::Measured`.
+        // before `RoundStep::Measured`.
         if !part.is_first() {
             riders = gathering.waiting(is_seated);
         }
         let taken = turn.during(&paths.store, |pause| {
             let moment = capture.take(&passes_of(&riders), pause)?;
-            part.meet(Step::Captured, || pause.check())?;
+            part.meet(RoundStep::Captured, || pause.check())?;
             Ok(moment)
         });
         let finished = taken.and_then(|moment| {

@@ -46,7 +46,7 @@ pub(crate) struct Size {
 
 /// The marker and the gaps of a copy that is being restored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Arriving {
+pub(crate) struct PendingRestore {
     pub identity: Identity,
     pub gaps: Gaps,
     #[serde(default)]
@@ -79,7 +79,7 @@ pub(crate) struct State {
     /// chunks again.
     pub incomplete: Option<Received>,
     /// The details of `pending`.
-    pub arriving: Option<Arriving>,
+    pub arriving: Option<PendingRestore>,
     /// The epochs of the last adopt, discard and rewind orders that the mover carried out. Each
     /// order applies only once.
     pub adopted: Option<u64>,
@@ -100,7 +100,7 @@ pub(crate) struct State {
     /// The last round whose part this mover has stored and not discarded. A sibling may still ask
     /// about that round.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub stored: Option<(Id, Step)>,
+    pub stored: Option<(Id, RoundStep)>,
     /// The movers of this member whose volumes had the workload's data at the last copy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub movers: Vec<String>,
@@ -120,7 +120,7 @@ pub(crate) struct Round {
 
 /// A mover's progress in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Step {
+pub(crate) enum RoundStep {
     Begun,
     /// A primary has sent the files that are at rest.
     Sent,

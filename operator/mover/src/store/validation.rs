@@ -26,7 +26,7 @@ const MAX_ENTRIES: u64 = 64 << 20;
 const MAX_KNOWN_TREES: usize = 100_000;
 
 /// The summary of a validated copy.
-pub(crate) struct Outline {
+pub(crate) struct CopySummary {
     /// Each volume with the number of entries in its root.
     pub volumes: BTreeMap<OsString, usize>,
     /// The latest mtime.
@@ -79,7 +79,7 @@ impl KnownTrees {
         snapshot: Id,
         volumes: &Path,
         read_data: bool,
-    ) -> Result<Outline> {
+    ) -> Result<CopySummary> {
         if read_data {
             self.summaries.clear();
         }
@@ -89,7 +89,7 @@ impl KnownTrees {
             read_data,
             entries: 0,
         };
-        let mut outline = Outline {
+        let mut outline = CopySummary {
             volumes: BTreeMap::new(),
             newest: SystemTime::UNIX_EPOCH,
             files: 0,
@@ -113,7 +113,7 @@ pub(crate) fn validate(
     snapshot: Id,
     volumes: &Path,
     read_data: bool,
-) -> Result<Outline> {
+) -> Result<CopySummary> {
     KnownTrees::default().validate(repository, snapshot, volumes, read_data)
 }
 

@@ -18,7 +18,7 @@ use crate::{
     files::volume,
     store::{
         CHUNK_BYTES,
-        state::{Arriving, State},
+        state::{PendingRestore, State},
     },
 };
 
@@ -120,7 +120,7 @@ fn interrupt_restore(site: &Site, source: &str) -> Received {
     volume::mark_all(&site.paths.volumes, &identity.with(Content::Partial)).unwrap();
     let interrupted = State {
         pending: Some(copy),
-        arriving: Some(Arriving {
+        arriving: Some(PendingRestore {
             identity,
             gaps: Gaps::default(),
             files: 1,

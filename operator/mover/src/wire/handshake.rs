@@ -17,7 +17,7 @@ use ring::{
 
 use crate::{
     base::problem::Cause,
-    wire::{cipher::Cipher, net::Until},
+    wire::{cipher::Cipher, net::DeadlineReader},
 };
 
 /// The protocol and its version.
@@ -151,13 +151,13 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
     Ok(bytes)
 }
 
-fn begin(stream: &TcpStream) -> io::Result<Until<'_>> {
+fn begin(stream: &TcpStream) -> io::Result<DeadlineReader<'_>> {
     stream.set_nodelay(true)?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    Ok(Until(stream, Instant::now() + TIMEOUT))
+    Ok(DeadlineReader(stream, Instant::now() + TIMEOUT))
 }
 
-fn read<const N: usize>(reader: &mut Until<'_>) -> io::Result<[u8; N]> {
+fn read<const N: usize>(reader: &mut DeadlineReader<'_>) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     reader.read_exact(&mut bytes)?;
     Ok(bytes)

@@ -87,9 +87,9 @@ pub(crate) fn serve(
 }
 
 /// A reader whose reads all end by one deadline, however slowly the peer sends.
-pub(crate) struct Until<'a>(pub &'a TcpStream, pub Instant);
+pub(crate) struct DeadlineReader<'a>(pub &'a TcpStream, pub Instant);
 
-impl Read for Until<'_> {
+impl Read for DeadlineReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let left = self.1.saturating_duration_since(Instant::now());
         if left.is_zero() {

@@ -99,7 +99,7 @@ fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
             "the claim from the snapshot lacks the data; use a storage class that restores snapshots"
         );
     }
-    let files = Frozen {
+    let files = SnapshotSource {
         scan: Scan::new(&paths.volumes, Some(link.clone())),
         synced: task.synced.try_into()?,
     };
@@ -115,12 +115,12 @@ fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
 
 /// A rustic source for the entries of a snapshot. It adjusts their metadata, so that the next
 /// snapshot can be compared with them.
-struct Frozen {
+struct SnapshotSource {
     scan: Scan,
     synced: Timestamp,
 }
 
-impl ReadSource for Frozen {
+impl ReadSource for SnapshotSource {
     type Open = Unread;
     type Iter = Box<dyn Iterator<Item = RusticResult<ReadSourceEntry<Unread>>> + Send>;
 
