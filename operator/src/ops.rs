@@ -12,7 +12,6 @@ pub mod admin;
 pub mod admission;
 #[doc(hidden)]
 pub mod alias;
-mod door;
 #[cfg(test)]
 mod fixture;
 pub mod metrics;
@@ -21,5 +20,6 @@ pub mod notify;
 pub mod passes;
 pub mod probe;
 pub mod readiness;
+mod shell_proxy;
 pub mod telemetry;
 pub mod webhook;

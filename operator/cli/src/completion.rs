@@ -24,14 +24,14 @@ For `kubectl-hanse`:
 pub(crate) struct Completion {
     /// The shell or program to generate the script for.
     #[arg(value_enum)]
-    shell: Target,
+    shell: CompletionTarget,
     /// The words so far, from kubectl's hook. The last one is completed.
     #[arg(last = true, hide = true)]
     words: Vec<OsString>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Target {
+enum CompletionTarget {
     Kubectl,
     Bash,
     Zsh,
@@ -46,12 +46,14 @@ pub(crate) fn run(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let shell = match completion.shell {
-        Target::Kubectl if completion.words.is_empty() => return streams.answer_line(KUBECTL_HOOK),
-        Target::Kubectl => return complete(&mut command, &completion.words, streams),
-        Target::Bash => Shell::Bash,
-        Target::Zsh => Shell::Zsh,
-        Target::Fish => Shell::Fish,
-        Target::Powershell => Shell::PowerShell,
+        CompletionTarget::Kubectl if completion.words.is_empty() => {
+            return streams.answer_line(KUBECTL_HOOK);
+        }
+        CompletionTarget::Kubectl => return complete(&mut command, &completion.words, streams),
+        CompletionTarget::Bash => Shell::Bash,
+        CompletionTarget::Zsh => Shell::Zsh,
+        CompletionTarget::Fish => Shell::Fish,
+        CompletionTarget::Powershell => Shell::PowerShell,
     };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, PROGRAM, &mut script);

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use self::{
     probe::Probes,
-    report::{Report, Step},
+    report::{DrillStep, Report},
 };
 use crate::{
     failure::Failure,
@@ -186,7 +186,7 @@ impl Run<'_> {
     }
 
     /// Puts the result into the ledger, from which each cluster of the owner shows it.
-    async fn record(&self, steps: &[Step]) -> Result<(), Failure> {
+    async fn record(&self, steps: &[DrillStep]) -> Result<(), Failure> {
         if federation::is_below(&self.workload.client, Level::DRILL_RESULTS).await {
             return Ok(());
         }
@@ -210,11 +210,11 @@ impl Run<'_> {
         steer(self.workload, request, self.drill.timeout).await
     }
 
-    async fn steps(&self, streams: &mut Streams<'_>) -> Vec<Step> {
+    async fn steps(&self, streams: &mut Streams<'_>) -> Vec<DrillStep> {
         let (workload, member) = (self.workload, clean(self.member));
         _ = streams.explain(&format!("{workload} leaves {member}\n"));
         let mut steps = vec![timed("leave", self.settle(false)).await];
-        if steps.iter().all(Step::has_passed) {
+        if steps.iter().all(DrillStep::has_passed) {
             let hold = async {
                 sleep(self.drill.hold).await;
                 self.settle(false).await?;
@@ -261,10 +261,10 @@ async fn steer(workload: &Workload, request: Steering, within: Duration) -> Resu
         .await
 }
 
-async fn timed(name: &'static str, step: impl Future<Output = Result<(), String>>) -> Step {
+async fn timed(name: &'static str, step: impl Future<Output = Result<(), String>>) -> DrillStep {
     let began = Instant::now();
     let problem = Box::pin(step).await.err();
-    Step {
+    DrillStep {
         name,
         seconds: probe::seconds(began.elapsed()),
         problem,

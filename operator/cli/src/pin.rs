@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Args)]
 pub(crate) struct Pin {
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: WorkloadArgument,
 }
 
 /// Let a pinned workload fail over by itself again.
@@ -29,11 +29,11 @@ pub(crate) struct Pin {
 #[derive(Debug, Args)]
 pub(crate) struct Unpin {
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: WorkloadArgument,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Target {
+pub(crate) struct WorkloadArgument {
     /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
     /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
@@ -46,7 +46,7 @@ pub(crate) struct Target {
 pub(crate) async fn run(
     client: Client,
     namespace: Option<&str>,
-    target: &Target,
+    target: &WorkloadArgument,
     pins: bool,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {

@@ -12,7 +12,7 @@ use hanse_core::rollout::Steering;
 use hanse_crds::RolloutStatus;
 use kube::Client;
 
-use self::steer::{Target, attempt, steer};
+use self::steer::{WorkloadArgument, attempt, steer};
 use crate::{failure::Failure, output::Streams, request::Workload};
 
 /// Follow and steer the rollout of a workload with `spec.rollout`.
@@ -29,12 +29,12 @@ enum Action {
     /// Open no further stage until `promote`.
     Pause {
         #[command(flatten)]
-        target: Target,
+        target: WorkloadArgument,
     },
     /// End a pause, approve the waiting stage, or end the soak of the open stage.
     Promote {
         #[command(flatten)]
-        target: Target,
+        target: WorkloadArgument,
         /// Skip all stages and gates, and update all hosts at once.
         #[arg(long)]
         full: bool,
@@ -42,12 +42,12 @@ enum Action {
     /// Begin the rollout of the revision in the spec again at the first stage.
     Retry {
         #[command(flatten)]
-        target: Target,
+        target: WorkloadArgument,
     },
     /// Return all hosts to an earlier revision at once. The spec stays as it is.
     Undo {
         #[command(flatten)]
-        target: Target,
+        target: WorkloadArgument,
         /// A revision from `rollout history`. The default is the stable revision during a rollout,
         /// and else its predecessor.
         #[arg(long, value_name = "NUMBER")]

@@ -33,7 +33,7 @@ const MAX_CONNECTIONS: usize = 8;
 
 /// The arguments that select a pod.
 #[derive(Debug, Args)]
-struct Target {
+struct PodArguments {
     #[command(flatten)]
     selection: Selection,
     /// A pod of `kubectl hanse pods`, or deploy/NAME, sts/NAME or svc/NAME for the first running
@@ -48,7 +48,7 @@ struct Target {
 #[derive(Debug, Args)]
 pub(crate) struct Exec {
     #[command(flatten)]
-    target: Target,
+    target: PodArguments,
     /// The container. Defaults to the pod's default container.
     #[arg(short, long)]
     container: Option<String>,
@@ -73,7 +73,7 @@ pub(crate) struct Exec {
 #[derive(Debug, Args)]
 pub(crate) struct PortForward {
     #[command(flatten)]
-    target: Target,
+    target: PodArguments,
     /// PORT, LOCAL:REMOTE, or :REMOTE for any free local port.
     #[arg(required = true)]
     ports: Vec<String>,
@@ -134,7 +134,7 @@ fn failed(reason: String, hint: &str) -> Failure {
 async fn open(
     client: &Client,
     namespace: Option<&str>,
-    target: &Target,
+    target: &PodArguments,
 ) -> Result<(PodCredentials, String), Failure> {
     let inspector = Inspector::new(client.clone(), namespace, &target.selection);
     let query = Query::Connect {

@@ -59,7 +59,7 @@ impl Request {
 
 /// The action that a request leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Course {
+enum RecoveryAction {
     /// This member follows the ledger that another went on with.
     Follow(Succession),
     /// The replica of this seat goes on.
@@ -107,7 +107,7 @@ pub async fn recover(
         let request = asked.and_then(|text| Request::parse(text));
         let open = ledger.borrow().as_ref().and_then(whole);
         let restored = replicas.has_restored().then_some(RESTORED);
-        let seen = Seen {
+        let seen = RecoveryFacts {
             membership: &membership.now(),
             // The request may name a key from before or after a rotation.
             own: request
@@ -154,7 +154,7 @@ async fn withdraw(federations: &Api<Federation>) -> anyhow::Result<()> {
 }
 
 /// The facts by which a request is judged.
-struct Seen<'a> {
+struct RecoveryFacts<'a> {
     membership: &'a Membership,
     own: PublicKey,
     /// The seat of this operator's replica, or [`RESTORED`] if it has only a backup.
@@ -168,16 +168,16 @@ struct Seen<'a> {
 
 /// The action that `request` leads to; `None` if the request was carried out, or cannot be carried
 /// out yet.
-fn course(request: Option<Request>, seen: &Seen<'_>) -> Option<Course> {
+fn course(request: Option<Request>, seen: &RecoveryFacts<'_>) -> Option<RecoveryAction> {
     let follows = seen.membership.succession.map_or(0, |it| it.index);
     // Another operator of this member has carried it out, and the request may be gone.
     let decided = |it: &Succession| it.index > follows && it.index == seen.followed;
     if let Some(offered) = seen.offered.filter(|it| decided(it) && !seen.is_quorate) {
-        return Some(Course::Follow(offered));
+        return Some(RecoveryAction::Follow(offered));
     }
     let goes_on_alone = request.is_some_and(|request| request.with == seen.own);
     if seen.membership.heir.is_some() && !goes_on_alone {
-        return Some(Course::Stay);
+        return Some(RecoveryAction::Stay);
     }
     let request = request?;
     if request.instead_of != follows {
@@ -185,20 +185,20 @@ fn course(request: Option<Request>, seen: &Seen<'_>) -> Option<Course> {
     }
     // Also if this member's replica was to go on and could not yet.
     if seen.is_quorate {
-        return Some(Course::Withdraw);
+        return Some(RecoveryAction::Withdraw);
     }
     if seen.membership.heir.is_some() {
         return None;
     }
     if let Some(offered) = seen.offered.filter(|it| it.by == request.with) {
-        return Some(Course::Follow(offered));
+        return Some(RecoveryAction::Follow(offered));
     }
     // An operator without a replica follows the one of its member that has one.
     let heir = seen.replica.filter(|_| request.with == seen.own);
-    heir.map(Course::GoOnAlone)
+    heir.map(RecoveryAction::GoOnAlone)
 }
 
-impl Course {
+impl RecoveryAction {
     async fn carry_out(
         self,
         federations: &Api<Federation>,
@@ -265,9 +265,9 @@ mod tests {
     fn after(
         membership: &Membership,
         with: PublicKey,
-        change: impl Fn(&mut Seen<'_>),
-    ) -> Option<Course> {
-        let mut seen = Seen {
+        change: impl Fn(&mut RecoveryFacts<'_>),
+    ) -> Option<RecoveryAction> {
+        let mut seen = RecoveryFacts {
             membership,
             own: OWN,
             replica: Some(NodeId(5)),
@@ -283,21 +283,24 @@ mod tests {
     #[test]
     fn the_member_that_is_named_goes_on_and_the_others_follow_once_it_offers_to() {
         let before = member(None, None);
-        let offered = |seen: &mut Seen<'_>| seen.offered = Some(LATER);
-        let goes_on = Some(Course::GoOnAlone(NodeId(5)));
+        let offered = |seen: &mut RecoveryFacts<'_>| seen.offered = Some(LATER);
+        let goes_on = Some(RecoveryAction::GoOnAlone(NodeId(5)));
         assert_eq!(after(&before, OWN, |_| {}), goes_on);
         // Another ledger that goes on too is not what was asked for.
         assert_eq!(after(&before, OWN, offered), goes_on);
         assert_eq!(after(&before, OWN, |seen| seen.replica = None), None);
         assert_eq!(after(&before, OTHER, |_| {}), None);
-        assert_eq!(after(&before, OTHER, offered), Some(Course::Follow(LATER)));
+        assert_eq!(
+            after(&before, OTHER, offered),
+            Some(RecoveryAction::Follow(LATER))
+        );
     }
 
     #[test]
     fn an_operator_that_was_away_follows_the_ledger_that_the_other_one_of_its_member_follows() {
         let seen = |succession, followed, is_quorate| {
             let membership = member(succession, None);
-            let seen = Seen {
+            let seen = RecoveryFacts {
                 membership: &membership,
                 own: OWN,
                 replica: Some(NodeId(5)),
@@ -307,7 +310,10 @@ mod tests {
             };
             course(None, &seen)
         };
-        assert_eq!(seen(None, LATER.index, false), Some(Course::Follow(LATER)));
+        assert_eq!(
+            seen(None, LATER.index, false),
+            Some(RecoveryAction::Follow(LATER))
+        );
         assert_eq!(seen(None, LATER.index, true), None);
         assert_eq!(seen(None, 0, false), None);
         assert_eq!(seen(Some(LATER), LATER.index, false), None);
@@ -315,17 +321,17 @@ mod tests {
 
     #[test]
     fn a_request_is_carried_out_once_and_withdrawn_if_the_quorum_returns_before() {
-        let quorate = |seen: &mut Seen<'_>| seen.is_quorate = true;
+        let quorate = |seen: &mut RecoveryFacts<'_>| seen.is_quorate = true;
         let (done, begun) = (member(Some(LATER), None), member(None, Some(NodeId(5))));
         assert_eq!(after(&done, OWN, |_| {}), None);
         assert_eq!(after(&done, OWN, quorate), None);
         assert_eq!(after(&begun, OWN, |_| {}), None);
-        assert_eq!(after(&begun, OTHER, |_| {}), Some(Course::Stay));
+        assert_eq!(after(&begun, OTHER, |_| {}), Some(RecoveryAction::Stay));
         let withdrawn = after(&begun, OWN, quorate).unwrap();
-        assert_eq!(withdrawn, Course::Withdraw);
+        assert_eq!(withdrawn, RecoveryAction::Withdraw);
         let mut before = begun;
         withdrawn.note(&mut before);
         assert_eq!(before, member(None, None));
-        assert_eq!(after(&before, OWN, quorate), Some(Course::Withdraw));
+        assert_eq!(after(&before, OWN, quorate), Some(RecoveryAction::Withdraw));
     }
 }

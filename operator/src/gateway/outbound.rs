@@ -70,7 +70,7 @@ struct UnknownCallers {
 
 struct Listener {
     table: String,
-    target: watch::Sender<Arc<Target>>,
+    target: watch::Sender<Arc<ListenerTarget>>,
     task: JoinHandle<()>,
 }
 
@@ -81,7 +81,7 @@ impl Drop for Listener {
 }
 
 /// The port of a Service that a listener stands for.
-struct Target {
+struct ListenerTarget {
     router: Arc<Router>,
     slot: Slot,
     request: Request,
@@ -158,7 +158,7 @@ impl Listeners {
     }
 
     fn listen(&mut self, table: &str, port: u16, slot: &Slot, request: Request) {
-        let target = Arc::new(Target {
+        let target = Arc::new(ListenerTarget {
             router: self.router.clone(),
             slot: slot.clone(),
             request,
@@ -186,7 +186,7 @@ impl Listeners {
 async fn serve(
     mut socket: Option<TcpListener>,
     address: SocketAddr,
-    targets: watch::Receiver<Arc<Target>>,
+    targets: watch::Receiver<Arc<ListenerTarget>>,
 ) {
     let listener = loop {
         match socket.take().map_or_else(|| listen(address), Ok) {
@@ -204,7 +204,7 @@ async fn serve(
     }
 }
 
-impl Target {
+impl ListenerTarget {
     async fn forward(&self, pod: TcpStream, caller: IpAddr) {
         let count = |outcome| self.router.metrics.count(Direction::Outbound, outcome);
         let (mut slot, service) = (self.slot.clone(), &self.request.service);

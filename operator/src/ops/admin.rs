@@ -46,9 +46,9 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    door::{self, Lasting},
     passes::{Asker, EXTENSION_HEADER, Passes},
     readiness::Readiness,
+    shell_proxy::{self, Lasting},
 };
 use crate::peer::network::{BoxedStream, Listener};
 
@@ -118,7 +118,7 @@ pub(crate) async fn serve_with(
 fn router(admin: Admin, further: Router) -> Router {
     let enter_session = async |State(admin): State<Admin>, path, lasting, request| {
         let uplink = admin.passes.borrow().as_ref().map(Passes::uplink);
-        door::enter(uplink, path, lasting, request).await
+        shell_proxy::enter(uplink, path, lasting, request).await
     };
     Router::new()
         .route("/healthz", get(async || "ok\n"))

@@ -11,7 +11,7 @@
 //!   that answer it.
 //! - [`propose`]: proposes a command and waits for its outcome.
 //! - [`membership`]: applies the changes of the voters that [`hanse_core::quorum`] decides.
-//! - [`elections`]: the election timer. [`deposition`]: replaces a leader that is reachable but
+//! - [`elections`]: the election timer. [`slow_leader`]: replaces a leader that is reachable but
 //!   slow. [`challenges`]: decides when a leader accepts a higher term from a follower.
 //! - [`notary`]: this voter's keys, and the signed votes that prove its election (its mandate).
 //!   [`facts`], [`certify`]: the facts that voters sign, and how a leader collects their
@@ -45,7 +45,6 @@ mod challenges;
 pub mod checkpoints;
 pub mod compaction;
 pub mod comparison;
-mod deposition;
 mod elections;
 pub mod encoding;
 pub mod engine;
@@ -66,6 +65,7 @@ mod recent;
 pub mod runtime;
 pub mod service;
 pub mod shunned;
+mod slow_leader;
 pub mod state_store;
 pub mod storage;
 pub mod succession;

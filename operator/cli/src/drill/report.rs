@@ -6,13 +6,13 @@ use super::probe::Probed;
 use crate::{failure::Failure, prose::clean_line, request::Workload, table::Paint};
 
 #[derive(Debug, Serialize)]
-pub(super) struct Step {
+pub(super) struct DrillStep {
     pub(super) name: &'static str,
     pub(super) seconds: f64,
     pub(super) problem: Option<String>,
 }
 
-impl Step {
+impl DrillStep {
     pub(super) fn has_passed(&self) -> bool {
         self.problem.is_none()
     }
@@ -24,7 +24,7 @@ pub(super) struct Report {
     workload: String,
     member: String,
     passed: bool,
-    steps: Vec<Step>,
+    steps: Vec<DrillStep>,
     probes: Vec<Probed>,
     /// The age of the newest copy before the drill; `None` without `spec.data`.
     lag_seconds: Option<i64>,
@@ -34,14 +34,14 @@ impl Report {
     pub(super) fn new(
         workload: &Workload,
         member: String,
-        steps: Vec<Step>,
+        steps: Vec<DrillStep>,
         probes: Vec<Probed>,
     ) -> Self {
         let copies = workload.status.data.iter().flat_map(|data| &data.copies);
         Self {
             workload: workload.to_string(),
             member,
-            passed: steps.iter().all(Step::has_passed),
+            passed: steps.iter().all(DrillStep::has_passed),
             steps,
             probes,
             lag_seconds: copies.filter_map(|copy| copy.lag_seconds).min(),
@@ -54,7 +54,7 @@ impl Report {
             "The drill of {} without {} has {verdict}.",
             self.workload, self.member
         )];
-        for Step {
+        for DrillStep {
             name,
             seconds,
             problem,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hanse_core::{
     data::is_mover,
-    rehearsal::Scene,
+    rehearsal::RehearsalObjects,
     source::{
         Capture, INDIRECT_KINDS, KINDS, OWNED_KINDS, Owners, Selection, helm::OF_HELM,
         is_incidental,
@@ -287,7 +287,7 @@ pub(super) async fn shared_claim(
         .map(|deployment| json!(deployment))
         .filter(is_mover)
     {
-        let copied: Vec<_> = Scene::claims_of(&mover).collect();
+        let copied: Vec<_> = RehearsalObjects::claims_of(&mover).collect();
         let is_copied = |object: &&Value| {
             object["kind"] == "PersistentVolumeClaim"
                 && copied

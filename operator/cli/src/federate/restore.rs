@@ -37,7 +37,7 @@ fn condition<'a>(status: &'a FederatedWorkloadStatus, kind: &str) -> Option<&'a 
 
 /// The next thing to do.
 #[derive(Debug, PartialEq)]
-enum Step {
+enum RestoreStep {
     Wait(String),
     /// The source has lost its data, and this member has the newest copy.
     Promote(String),
@@ -45,7 +45,7 @@ enum Step {
 }
 
 /// A workload whose deletion waits is never `Ready`.
-fn step_of(status: &FederatedWorkloadStatus, is_deleted: bool) -> Step {
+fn step_of(status: &FederatedWorkloadStatus, is_deleted: bool) -> RestoreStep {
     let protected = condition(status, PROTECTED).filter(|row| row.status == ConditionStatus::False);
     if protected.is_some_and(|row| row.reason == DATA_LOST) {
         let copies = status.data.iter().flat_map(|data| &data.copies);
@@ -53,19 +53,19 @@ fn step_of(status: &FederatedWorkloadStatus, is_deleted: bool) -> Step {
             .filter_map(|copy| Some((copy.as_of.as_ref()?, &copy.member)))
             .max();
         return newest.map_or_else(
-            || Step::Wait("a member that reports a copy of the data".to_owned()),
-            |(_, member)| Step::Promote(member.clone()),
+            || RestoreStep::Wait("a member that reports a copy of the data".to_owned()),
+            |(_, member)| RestoreStep::Promote(member.clone()),
         );
     }
     let unfinished =
         protected.filter(|row| [RESTORING, SOURCE_NOT_CAPTURED].contains(&row.reason.as_str()));
     if is_deleted && unfinished.is_none() {
-        return Step::Done;
+        return RestoreStep::Done;
     }
     match unfinished.or_else(|| condition(status, READY)) {
-        Some(row) if row.status == ConditionStatus::True => Step::Done,
-        Some(row) => Step::Wait(clean(&row.message)),
-        None => Step::Wait("the ledger".to_owned()),
+        Some(row) if row.status == ConditionStatus::True => RestoreStep::Done,
+        Some(row) => RestoreStep::Wait(clean(&row.message)),
+        None => RestoreStep::Wait("the ledger".to_owned()),
     }
 }
 
@@ -115,14 +115,14 @@ pub(super) async fn run(
         }
         let status = found.and_then(|object| object.status).unwrap_or_default();
         let step = match step_of(&status, is_deleted) {
-            Step::Done => break,
-            Step::Promote(member) if promoted.is_none() => {
+            RestoreStep::Done => break,
+            RestoreStep::Promote(member) if promoted.is_none() => {
                 data::start_copy(client.clone(), (namespace, name), &member, streams).await?;
                 promoted = Some(member);
                 continue;
             }
-            Step::Promote(member) => format!("the start in {member}"),
-            Step::Wait(step) => step,
+            RestoreStep::Promote(member) => format!("the start in {member}"),
+            RestoreStep::Wait(step) => step,
         };
         progress.show(&step, streams);
         if Instant::now() > deadline {

@@ -16,7 +16,7 @@ use crate::{
 
 /// The arguments of each request.
 #[derive(Debug, Args)]
-pub(super) struct Target {
+pub(super) struct WorkloadArgument {
     /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace,
     /// then to the context's.
     #[arg(value_name = "WORKLOAD")]
@@ -34,7 +34,7 @@ pub(super) fn attempt(rollout: &RolloutStatus) -> Epoch {
 pub(super) async fn steer(
     client: Client,
     namespace: Option<&str>,
-    target: &Target,
+    target: &WorkloadArgument,
     request_for: impl FnOnce(&RolloutStatus) -> Steering,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {

@@ -34,7 +34,7 @@ struct Item {
 }
 
 /// The objects of one companion.
-struct Part {
+struct CompanionObjects {
     name: String,
     namespace: Option<String>,
     items: Vec<Item>,
@@ -66,7 +66,7 @@ impl Chart<'_> {
             });
             for (suffix, items) in [("", everywhere), (".pods", placed)] {
                 if !items.is_empty() {
-                    parts.push(Part {
+                    parts.push(CompanionObjects {
                         name: self.part_name(namespace.as_deref()) + suffix,
                         namespace: namespace.clone(),
                         items,
@@ -81,7 +81,7 @@ impl Chart<'_> {
             ));
         }
         let (mut workloads, mut companions) = (Vec::new(), Vec::new());
-        for Part {
+        for CompanionObjects {
             name,
             namespace,
             items,
@@ -153,8 +153,8 @@ impl Chart<'_> {
     }
 
     /// Moves passive objects out of `items`, the largest first, until the rest fits one workload.
-    fn overflow(&self, items: &mut Vec<Item>, namespace: Option<&str>) -> Vec<Part> {
-        let mut parts: Vec<Part> = Vec::new();
+    fn overflow(&self, items: &mut Vec<Item>, namespace: Option<&str>) -> Vec<CompanionObjects> {
+        let mut parts: Vec<CompanionObjects> = Vec::new();
         while items.len() > 1
             && (items.len() > MAX_MANIFESTS || bytes(items) > ROOM_BYTES)
             && parts.len() <= MAX_COMPANIONS
@@ -168,14 +168,14 @@ impl Chart<'_> {
                 break;
             };
             let item = items.remove(index);
-            let fits = |part: &&mut Part| {
+            let fits = |part: &&mut CompanionObjects| {
                 part.items[0].is_early() == item.is_early()
                     && part.items.len() < MAX_MANIFESTS
                     && bytes(&part.items) + item.bytes <= ROOM_BYTES
             };
             match parts.iter_mut().find(fits) {
                 Some(part) => part.items.push(item),
-                None => parts.push(Part {
+                None => parts.push(CompanionObjects {
                     name: format!("{}.part-{}", self.part_name(namespace), parts.len() + 1),
                     namespace: namespace.map(str::to_owned),
                     items: vec![item],

@@ -33,7 +33,7 @@ use crate::{
     mutation::{Mutation, is_on},
     per_host::changed_keys,
     state::{Lease, Member, State},
-    suspicion::Pulse,
+    suspicion::FailureDetector,
     timings::Timings,
 };
 
@@ -149,7 +149,7 @@ pub struct Predecessor<'a> {
 struct Deadline {
     epoch: Epoch,
     ends: Duration,
-    pulse: Pulse,
+    pulse: FailureDetector,
     /// Whether the member has sent a heartbeat in this term.
     heard: bool,
     /// If the member was the previous leader, the time of its last message as leader.
@@ -185,7 +185,7 @@ impl Lessor {
         self.sync(now, state);
         for deadline in self.held.values_mut() {
             deadline.ends += ACKNOWLEDGES_FOR;
-            deadline.pulse = Pulse::new(now + ACKNOWLEDGES_FOR);
+            deadline.pulse = FailureDetector::new(now + ACKNOWLEDGES_FOR);
         }
         let well = self.held.keys().cloned().collect();
         self.unheard = (well, now + self.timings.acknowledged_within());
@@ -249,7 +249,7 @@ impl Lessor {
                 let granted = Deadline {
                     epoch,
                     ends: now + self.longest,
-                    pulse: Pulse::new(now),
+                    pulse: FailureDetector::new(now),
                     heard: false,
                     led_until: None,
                     due: false,

@@ -46,7 +46,7 @@ const MOST_DOUBLINGS: u32 = 6;
 /// The failure detector for one member, which tracks the regularity of its heartbeats. All times
 /// are on the leader's monotonic clock.
 #[derive(Debug)]
-pub(crate) struct Pulse {
+pub(crate) struct FailureDetector {
     heard: Duration,
     /// When the member's active operator was last heard. The standby's heartbeats do not count for
     /// regularity.
@@ -74,7 +74,7 @@ pub fn suspect_after(timings: Timings) -> Duration {
     timings.heartbeat() * MISSED + timings.heartbeat() / LEAST_ALLOWANCE
 }
 
-impl Pulse {
+impl FailureDetector {
     /// Creates the detector as if the member had sent a heartbeat at `now`, which may be in the
     /// future.
     pub(crate) fn new(now: Duration) -> Self {
@@ -237,21 +237,21 @@ mod tests {
 
     /// Returns the detector of a member that has sent a heartbeat every half second for a minute,
     /// and the time of the last heartbeat.
-    fn steady() -> (Pulse, u64) {
-        let mut pulse = Pulse::new(ms(0));
+    fn steady() -> (FailureDetector, u64) {
+        let mut pulse = FailureDetector::new(ms(0));
         hear(&mut pulse, 500, 60_000);
         (pulse, 60_000)
     }
 
     /// Records a heartbeat every half second from `from` to `until`, inclusive.
-    fn hear(pulse: &mut Pulse, from: u64, until: u64) {
+    fn hear(pulse: &mut FailureDetector, from: u64, until: u64) {
         for at in (from..=until).step_by(500) {
             pulse.heard(ms(at), Role::Active, TIMINGS);
         }
     }
 
     /// Returns the milliseconds after `from` until the member's suspicion equals `suspected`.
-    fn changes_to(pulse: &mut Pulse, suspected: bool, from: u64) -> u64 {
+    fn changes_to(pulse: &mut FailureDetector, suspected: bool, from: u64) -> u64 {
         let mut times = (from..).take(1_000_000);
         let at = times.find(|at| pulse.look(ms(*at), TIMINGS) == suspected);
         at.unwrap() - from
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn an_irregular_member_is_suspected_later_by_four_times_its_deviation() {
-        let mut pulse = Pulse::new(ms(0));
+        let mut pulse = FailureDetector::new(ms(0));
         let mut at = 0;
         for number in 0..200 {
             at += if number % 2 == 0 { 300 } else { 700 };
@@ -279,7 +279,7 @@ mod tests {
 
     #[test]
     fn a_standby_keeps_its_member_from_suspicion_and_is_no_irregularity() {
-        let mut pulse = Pulse::new(ms(0));
+        let mut pulse = FailureDetector::new(ms(0));
         for at in (500..=60_000).step_by(500) {
             pulse.heard(ms(at - 370), Role::Standby, TIMINGS);
             pulse.heard(ms(at), Role::Active, TIMINGS);
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_constant_delay_is_no_irregularity() {
-        let mut pulse = Pulse::new(ms(0));
+        let mut pulse = FailureDetector::new(ms(0));
         hear(&mut pulse, 2_500, 60_500);
         assert_eq!(changes_to(&mut pulse, true, 60_500), 1_100);
     }

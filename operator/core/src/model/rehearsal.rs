@@ -1,5 +1,5 @@
 //! A rehearsal starts the newest copy of a workload in an isolated namespace of a follower, beside
-//! production. [`Scene`] makes its objects.
+//! production. [`RehearsalObjects`] makes its objects.
 
 mod database;
 mod names;
@@ -12,7 +12,10 @@ use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use self::resolver::{RESOLVER, RESOLVER_PORT};
-pub use self::scene::{CHECK_JOB, PROBE_JOB, REHEARSAL_LABEL, Scene};
+pub use self::scene::{CHECK_JOB, PROBE_JOB, REHEARSAL_LABEL, RehearsalObjects};
+// The name in earlier releases.
+#[doc(hidden)]
+pub use self::scene::RehearsalObjects as Scene;
 use crate::{json::Json, rollout::Verdict};
 
 /// The owner's request to begin a rehearsal.

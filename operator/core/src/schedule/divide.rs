@@ -27,9 +27,9 @@ pub(super) fn divide<K: Ord + Clone>(
     most: impl Fn(&K) -> u32,
     weight: impl Fn(&K) -> u32,
 ) -> BTreeMap<K, u32> {
-    let mut parts: Vec<Part> = hosts
+    let mut parts: Vec<HostShare> = hosts
         .iter()
-        .map(|host| Part {
+        .map(|host| HostShare {
             share: current.get(host).copied().unwrap_or(0),
             most: most(host),
             weight: weight(host).max(1),
@@ -46,13 +46,13 @@ pub(super) fn divide<K: Ord + Clone>(
 }
 
 /// One host while replicas are divided.
-struct Part {
+struct HostShare {
     share: u32,
     most: u32,
     weight: u32,
 }
 
-impl Part {
+impl HostShare {
     /// How full it is for its weight when it has `halves` half replicas.
     fn fullness(&self, halves: u64) -> u64 {
         halves * UNIT / u64::from(self.weight)
@@ -104,8 +104,8 @@ pub(super) fn together<K: Ord + Clone>(
 
 /// Raises all shares to the highest level that `missing` is enough for, then gives out the rest one
 /// by one.
-fn fill(parts: &mut [Part], missing: u64) {
-    let given = |parts: &[Part], level| {
+fn fill(parts: &mut [HostShare], missing: u64) {
+    let given = |parts: &[HostShare], level| {
         let more = parts
             .iter()
             .map(|it| u64::from(it.filled(level) - it.share));
@@ -134,8 +134,8 @@ fn fill(parts: &mut [Part], missing: u64) {
 
 /// Lowers all shares to the lowest level that takes no more than `surplus`, then takes the rest one
 /// by one.
-fn drain(parts: &mut [Part], surplus: u64) {
-    let taken = |parts: &[Part], level| {
+fn drain(parts: &mut [HostShare], surplus: u64) {
+    let taken = |parts: &[HostShare], level| {
         let less = parts
             .iter()
             .map(|it| u64::from(it.share - it.drained(level)));

@@ -60,11 +60,11 @@ use self::{
     edit::{
         Decision, Eviction, Facts, Memory, Plan, Sealed, Synced, View, Written, decide, newest,
     },
-    gitops::{Divergence, Standing},
+    gitops::{Divergence, GitOpsFacts},
     guest_namespaces::GuestNamespaces,
     memory::Memories,
     readers::CircleReaders,
-    round::{Round, RoundError, Step, removal::is_orphaned},
+    round::{Round, RoundError, RoundFlow, removal::is_orphaned},
     sealing::Sealing,
     spec::copied_spec,
 };
@@ -98,7 +98,7 @@ const ROUNDS_AT_ONCE: usize = 64;
 const STEPS_PER_ROUND: usize = 8;
 
 /// The end of a round that is retried later.
-const RETRY: Step = Step::Finished(Next::Retry);
+const RETRY: RoundFlow = RoundFlow::Finished(Next::Retry);
 
 /// Observes until `stop`.
 pub(super) async fn run(
@@ -229,8 +229,8 @@ impl Observer<'_> {
         };
         for _ in 0..STEPS_PER_ROUND {
             match self.step(&at, &key).await {
-                Ok(Step::Again) => {}
-                Ok(Step::Finished(next)) => return next,
+                Ok(RoundFlow::Again) => {}
+                Ok(RoundFlow::Finished(next)) => return next,
                 Err(RoundError::Propose(UplinkGone)) => return Next::Done,
                 Err(RoundError::Write(error)) => {
                     tracing::debug!(workload = %key, %error, "cannot write the workload, retrying");
@@ -251,16 +251,16 @@ impl Observer<'_> {
     }
 
     /// Reads the slice and the object, gathers the facts, and acts on them.
-    async fn step(&self, at: &ObjectKey, key: &WorkloadKey) -> Result<Step, RoundError> {
+    async fn step(&self, at: &ObjectKey, key: &WorkloadKey) -> Result<RoundFlow, RoundError> {
         let Some(slice) = self.uplink.slice().borrow().clone() else {
             self.memories.wait(at);
             // The first slice may have arrived since, and the waiting objects may have been marked
             // before this object was added.
             let arrived = self.uplink.slice().borrow().is_some();
             return Ok(if arrived {
-                Step::Again
+                RoundFlow::Again
             } else {
-                Step::Finished(Next::Done)
+                RoundFlow::Finished(Next::Done)
             });
         };
         let object = match self.objects.get(at) {
@@ -271,7 +271,7 @@ impl Observer<'_> {
                     message: format!("the object cannot be read: {error}"),
                 };
                 self.problems.set(key, Some(problem));
-                return Ok(Step::Finished(Next::Done));
+                return Ok(RoundFlow::Finished(Next::Done));
             }
             Some(Ok(object)) => Some(object),
             None => None,
@@ -356,7 +356,7 @@ impl Observer<'_> {
             object: written,
             memory,
             view: View::of(slice, key),
-            gitops: applied.map(|object| Standing {
+            gitops: applied.map(|object| GitOpsFacts {
                 is_home: round
                     .owned
                     .is_some_and(|owned| owned.home == self.cluster.member),
@@ -387,7 +387,7 @@ impl Observer<'_> {
         round: &Round<'r>,
         slice: &Slice,
         mut facts: Facts<'r>,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let synced = facts.synced();
         let mut is_certified = false;
         loop {
@@ -481,7 +481,7 @@ impl Observer<'_> {
         slice: &Slice,
         decision: Decision,
         synced: Option<Synced>,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         if decision == Decision::Settled
             && synced.is_some()
             && let Some(step) = Box::pin(self.renew(round, slice, synced)).await?

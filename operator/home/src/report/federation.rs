@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{
     checkpoint,
     number::{count, length, small, some_names},
-    standing::Standing,
+    standing::Attachment,
 };
 use crate::observe::Problem;
 
@@ -34,11 +34,11 @@ pub(super) const WAS_REVOKED: &str = "this member was revoked, and other members
      after their notice, and own workloads run until you delete them; to take part again, delete the operator's volume and Secret, and join under another name";
 
 /// The inputs of the status.
-pub(super) struct Question<'a> {
+pub(super) struct FederationStatusInput<'a> {
     pub(super) slice: Option<&'a Slice>,
     /// This member.
     pub(super) own: &'a MemberName,
-    pub(super) standing: Standing,
+    pub(super) standing: Attachment,
     pub(super) assurance: &'a Assurance,
     pub(super) generation: Option<i64>,
     /// The timings in this operator's flags.
@@ -51,16 +51,16 @@ pub(super) struct Question<'a> {
 /// change.
 pub(super) fn status(
     before: &FederationStatus,
-    question: &Question<'_>,
+    input: &FederationStatusInput<'_>,
     now: &Time,
 ) -> FederationStatus {
-    let Question {
+    let FederationStatusInput {
         slice,
         own,
         standing,
         generation,
         ..
-    } = question;
+    } = input;
     let mut status = before.clone();
     status.observed_generation = *generation;
     status.member = Some(own.to_string());
@@ -87,7 +87,7 @@ pub(super) fn status(
         status.height = Some(count(federation.index));
         status.succession = federation.succession.map(|it| count(it.index));
         status.head = Some(federation.head.to_string());
-        status.checkpoint = checkpoint::shown(question.assurance, slice);
+        status.checkpoint = checkpoint::shown(input.assurance, slice);
         status.lease_milliseconds = Some(count(federation.timings.lease_ms));
         status.heartbeat_milliseconds = Some(count(federation.timings.heartbeat_ms));
         status.leader = standing.attached.then(|| federation.leader.to_string());
@@ -97,9 +97,9 @@ pub(super) fn status(
     let offer = standing.offered.map(|offered| offer(*slice, offered));
     let three = conditions(slice.is_some(), *standing, offer.as_deref(), now);
     let more = [
-        configured(question, now),
+        configured(input, now),
         braked(*slice, now),
-        checkpoint::verified(question.assurance, *slice, now),
+        checkpoint::verified(input.assurance, *slice, now),
     ];
     let kept = slice.and_then(|slice| super::kept::condition(slice, own, now));
     if slice.is_some() && kept.is_none() {
@@ -132,10 +132,10 @@ pub(super) fn only_grew(before: &FederationStatus, after: &FederationStatus) -> 
     after.height != before.height && shorter == *before
 }
 
-fn configured(question: &Question<'_>, now: &Time) -> Condition {
-    let timings = question.slice.map(|slice| slice.federation.timings);
-    let differences = timings.and_then(|timings| question.asked.differences(timings));
-    let (holds, reason, message) = match (&question.problem, differences) {
+fn configured(input: &FederationStatusInput<'_>, now: &Time) -> Condition {
+    let timings = input.slice.map(|slice| slice.federation.timings);
+    let differences = timings.and_then(|timings| input.asked.differences(timings));
+    let (holds, reason, message) = match (&input.problem, differences) {
         (Some(problem), _) => (false, problem.reason, problem.message.clone()),
         (None, Some(differences)) => (false, "FlagsDiffer", differences),
         (None, None) => (
@@ -167,8 +167,13 @@ fn braked(slice: Option<&Slice>, now: &Time) -> Condition {
 }
 
 /// `Attached` is about this member's stream, `Quorate` about the voters, `Ready` about both.
-fn conditions(known: bool, standing: Standing, offer: Option<&str>, now: &Time) -> [Condition; 3] {
-    let Standing {
+fn conditions(
+    known: bool,
+    standing: Attachment,
+    offer: Option<&str>,
+    now: &Time,
+) -> [Condition; 3] {
+    let Attachment {
         attached, quorate, ..
     } = standing;
     let new = |kind, holds: bool, (reason, message): (&str, &str)| {
@@ -271,14 +276,14 @@ mod tests {
     use hanse_operator_member::fixture::slice;
 
     fn status_of(slice: Option<&Slice>, attached: bool, quorate: bool) -> FederationStatus {
-        let question = Question {
+        let input = FederationStatusInput {
             slice,
             own: &"acme-1".parse().unwrap(),
-            standing: Standing {
+            standing: Attachment {
                 attached,
                 quorate,
                 election_timeout: Some(Duration::from_millis(750)),
-                ..Standing::default()
+                ..Attachment::default()
             },
             assurance: &Assurance::default(),
             generation: Some(1),
@@ -286,7 +291,7 @@ mod tests {
             problem: None,
         };
         let now = Time(Timestamp::from_second(1).unwrap());
-        status(&FederationStatus::default(), &question, &now)
+        status(&FederationStatus::default(), &input, &now)
     }
 
     fn condition_of(status: &FederationStatus, kind: &str) -> (bool, String) {
@@ -327,15 +332,15 @@ mod tests {
 
     #[test]
     fn a_revoked_member_is_told_so_and_not_that_there_is_no_quorum() {
-        let standing = Standing {
+        let standing = Attachment {
             revoked: true,
-            ..Standing::default()
+            ..Attachment::default()
         };
         let now = Time(Timestamp::from_second(1).unwrap());
         let reasons = |standing| conditions(true, standing, None, &now).map(|it| it.reason);
         assert_eq!(reasons(standing), [REVOKED; 3]);
         // Its lease may not have ended yet.
-        let quorate = Standing {
+        let quorate = Attachment {
             quorate: true,
             ..standing
         };
@@ -402,13 +407,13 @@ mod tests {
     #[test]
     fn a_ledger_that_may_be_followed_is_named_with_how_to() {
         let slice = slice("acme", "acme-1", 20);
-        let standing = Standing {
+        let standing = Attachment {
             offered: Some(Succession {
                 index: 1_000,
                 by: slice.members.values().next().unwrap().key,
                 lacks: 900,
             }),
-            ..Standing::default()
+            ..Attachment::default()
         };
         let offer = offer(Some(&slice), standing.offered.unwrap());
         let now = Time(Timestamp::from_second(1).unwrap());
@@ -437,13 +442,13 @@ mod tests {
     fn flags_that_differ_from_the_federation_and_rejected_requests_are_reported() {
         let slice = slice("acme", "acme-1", 20);
         let configured_text = |asked, problem| {
-            let question = Question {
+            let input = FederationStatusInput {
                 slice: Some(&slice),
                 own: &"acme-1".parse().unwrap(),
-                standing: Standing {
+                standing: Attachment {
                     attached: true,
                     quorate: true,
-                    ..Standing::default()
+                    ..Attachment::default()
                 },
                 assurance: &Assurance::default(),
                 generation: Some(1),
@@ -451,7 +456,7 @@ mod tests {
                 problem,
             };
             let now = Time(Timestamp::from_second(1).unwrap());
-            let condition = configured(&question, &now);
+            let condition = configured(&input, &now);
             format!(
                 "{:?} {}: {}",
                 condition.status, condition.reason, condition.message

@@ -15,7 +15,7 @@ use super::number::{count, length, small};
 use crate::observe::{Problem, member::attributes_of};
 
 /// The inputs of the status.
-pub(super) struct Question<'a> {
+pub(super) struct MemberStatusInput<'a> {
     pub(super) slice: &'a Slice,
     pub(super) name: &'a MemberName,
     /// The member's row in the slice.
@@ -29,14 +29,18 @@ pub(super) struct Question<'a> {
 
 /// The new status of a row. `before` is the old one, from which conditions keep the times of their
 /// last change.
-pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time) -> MemberStatus {
-    let Question {
+pub(super) fn status(
+    before: &MemberStatus,
+    input: &MemberStatusInput<'_>,
+    now: &Time,
+) -> MemberStatus {
+    let MemberStatusInput {
         slice,
         name,
         row,
         generation,
         ..
-    } = question;
+    } = input;
     let heard = slice.heard_of(name);
     let mut status = before.clone();
     let (lease, reason, message) = match row.lease {
@@ -81,7 +85,7 @@ pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time)
     status.workloads = length(row.placements);
     let held = lease == Lease::Held && !heard.silent && !heard.control_plane_down;
     let ready = Condition::new(READY, held, reason, message, now.clone());
-    for condition in [ready, synced(question, now)] {
+    for condition in [ready, synced(input, now)] {
         let condition = condition.observed_at(*generation);
         set_condition(&mut status.conditions, condition);
     }
@@ -93,11 +97,11 @@ fn given(text: &str) -> Option<String> {
 }
 
 /// Whether the row equals the ledger's description, or else what the ledger rejected.
-fn synced(question: &Question<'_>, now: &Time) -> Condition {
-    let same = attributes_of(question.spec) == question.row.attributes;
+fn synced(input: &MemberStatusInput<'_>, now: &Time) -> Condition {
+    let same = attributes_of(input.spec) == input.row.attributes;
     // The rejection of an earlier description says nothing about an edit since then.
-    let problem = question.problem.filter(|problem| {
-        problem.reason != DESCRIPTION_REJECTED || problem.generation >= question.generation
+    let problem = input.problem.filter(|problem| {
+        problem.reason != DESCRIPTION_REJECTED || problem.generation >= input.generation
     });
     let (holds, reason, message) = match (problem, same) {
         (Some(problem), _) => (false, problem.reason, &*problem.message),
@@ -137,7 +141,7 @@ mod tests {
         let mut slice = slice("acme", "acme-1", 20);
         let name: MemberName = "acme-1".parse().unwrap();
         Arc::make_mut(&mut slice.members[&name]).version = "1.2.3".into();
-        let question = Question {
+        let input = MemberStatusInput {
             slice: &slice,
             name: &name,
             row: &slice.members[&name],
@@ -146,7 +150,7 @@ mod tests {
             problem,
         };
         let now = Time(Timestamp::from_second(1).unwrap());
-        status(&MemberStatus::default(), &question, &now)
+        status(&MemberStatus::default(), &input, &now)
     }
 
     fn condition_of(status: &MemberStatus, kind: &str) -> String {

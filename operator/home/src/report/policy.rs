@@ -29,7 +29,7 @@ pub(super) enum Published {
 }
 
 /// The inputs of the status.
-pub(super) struct Question<'a> {
+pub(super) struct PolicyStatusInput<'a> {
     pub(super) generation: Option<i64>,
     pub(super) published: &'a Published,
     /// The limits that its grants leave open.
@@ -42,13 +42,13 @@ pub(super) struct Question<'a> {
 /// change.
 pub(super) fn status(
     before: &HostingPolicyStatus,
-    question: &Question<'_>,
+    input: &PolicyStatusInput<'_>,
     now: &Time,
 ) -> HostingPolicyStatus {
     let mut status = before.clone();
-    status.observed_generation = question.generation;
-    status.hosting = question.uses.values().map(|used| length(used.len())).sum();
-    let grants = question.uses.iter();
+    status.observed_generation = input.generation;
+    status.hosting = input.uses.values().map(|used| length(used.len())).sum();
+    let grants = input.uses.iter();
     status.grants = grants
         .map(|(name, used)| GrantStatus {
             name: name.clone(),
@@ -60,15 +60,15 @@ pub(super) fn status(
                 .collect(),
         })
         .collect();
-    let (holds, reason, message) = publication(question.published);
+    let (holds, reason, message) = publication(input.published);
     let condition = Condition::new(PUBLISHED, holds, reason, message, now.clone());
     set_condition(
         &mut status.conditions,
-        condition.observed_at(question.generation),
+        condition.observed_at(input.generation),
     );
     set_condition(
         &mut status.conditions,
-        limited(question.warnings, now).observed_at(question.generation),
+        limited(input.warnings, now).observed_at(input.generation),
     );
     status
 }
@@ -119,14 +119,14 @@ mod tests {
             let workloads = workloads.iter().map(|key| key.parse().unwrap());
             ((*name).to_owned(), workloads.collect())
         });
-        let question = Question {
+        let input = PolicyStatusInput {
             generation: Some(2),
             published,
             warnings: &[],
             uses: &uses.collect(),
         };
         let now = Time(Timestamp::from_second(1).unwrap());
-        status(&HostingPolicyStatus::default(), &question, &now)
+        status(&HostingPolicyStatus::default(), &input, &now)
     }
 
     #[test]

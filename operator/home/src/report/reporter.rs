@@ -26,7 +26,7 @@ use super::{
     grants::{Guests, Uses, published},
     member, policy, profiles,
     refused::Refused,
-    standing::{Standing, differs},
+    standing::{Attachment, differs},
     workloads::Workloads,
     write::{AFTER_FAILURE, Growth, PACE, write},
 };
@@ -126,7 +126,7 @@ impl Reporter<'_> {
         loop {
             sleep(PACE).await;
             changes.take();
-            let seen = Standing::of(&standing.borrow_and_update());
+            let seen = Attachment::of(&standing.borrow_and_update());
             let written = self.write_all(seen, &mut growth).await;
             if let Some(error) = failures.first(&written) {
                 warn!(%error, "cannot write status, retrying");
@@ -147,7 +147,7 @@ impl Reporter<'_> {
         }
     }
 
-    async fn write_all(&self, standing: Standing, growth: &mut Growth) -> Result<(), CallError> {
+    async fn write_all(&self, standing: Attachment, growth: &mut Growth) -> Result<(), CallError> {
         let slice = self.uplink.slice().borrow().clone();
         self.federation(slice.as_deref(), standing, growth).await?;
         let Some(slice) = slice else { return Ok(()) };
@@ -168,7 +168,7 @@ impl Reporter<'_> {
     async fn federation(
         &self,
         slice: Option<&Slice>,
-        standing: Standing,
+        standing: Attachment,
         growth: &mut Growth,
     ) -> Result<(), CallError> {
         let api: Api<Federation> = Api::all(self.cluster.client.clone());
@@ -188,7 +188,7 @@ impl Reporter<'_> {
             }
         };
         let before = existing.status.clone().unwrap_or_default();
-        let question = federation::Question {
+        let input = federation::FederationStatusInput {
             slice,
             own: &self.cluster.member,
             standing,
@@ -198,7 +198,7 @@ impl Reporter<'_> {
             problem: self.problems.timings.of(&()),
         };
         let now = self.cluster.clock.now();
-        let mut after = federation::status(&before, &question, &now);
+        let mut after = federation::status(&before, &input, &now);
         after.question_key = Some(self.question_key());
         let waits = growth.waits(federation::only_grew(&before, &after));
         let is_new = !waits && existing.status.as_ref() != Some(&after);
@@ -255,7 +255,7 @@ impl Reporter<'_> {
             bounded(api.replace(name.as_str(), &creating(), &new)).await?;
         }
         let problem = self.problems.members.of(name);
-        let question = member::Question {
+        let input = member::MemberStatusInput {
             slice,
             name,
             row,
@@ -264,7 +264,7 @@ impl Reporter<'_> {
             problem: problem.as_ref(),
         };
         let before = existing.status.clone().unwrap_or_default();
-        let after = member::status(&before, &question, &self.cluster.clock.now());
+        let after = member::status(&before, &input, &self.cluster.clock.now());
         if existing.status.as_ref() == Some(&after) {
             return Ok(());
         }
@@ -292,13 +292,13 @@ impl Reporter<'_> {
             }
             let after = {
                 let (guests, none) = (self.guests.lock(), Uses::new());
-                let question = policy::Question {
+                let input = policy::PolicyStatusInput {
                     generation: policy.metadata.generation,
                     published: &published,
                     warnings: &warnings,
                     uses: guests.under(&name).unwrap_or(&none),
                 };
-                policy::status(&before, &question, &self.cluster.clock.now())
+                policy::status(&before, &input, &self.cluster.clock.now())
             };
             if policy.status.as_ref() != Some(&after) {
                 write(&api, policy, &after).await?;

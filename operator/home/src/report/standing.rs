@@ -11,7 +11,7 @@ use tokio::{
 
 /// The facts that are not in the slice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct Attachment {
     /// This member's stream to the leader is open.
     pub(super) attached: bool,
     /// A leader with a quorum acknowledged a heartbeat within the lease.
@@ -24,7 +24,7 @@ pub(super) struct Standing {
     pub(super) election_timeout: Option<Duration>,
 }
 
-impl Standing {
+impl Attachment {
     pub(super) fn of(standing: &UplinkStanding) -> Self {
         let ends = standing.lease_ends;
         Self {
@@ -40,11 +40,11 @@ impl Standing {
 /// Waits until the standing differs from `seen`. Returns `false` when the uplink has ended.
 pub(super) async fn differs(
     standing: &mut watch::Receiver<UplinkStanding>,
-    seen: Standing,
+    seen: Attachment,
 ) -> bool {
     loop {
         let now = *standing.borrow_and_update();
-        if Standing::of(&now) != seen {
+        if Attachment::of(&now) != seen {
             return true;
         }
         // Every heartbeat extends the lease; only its end changes the standing.

@@ -36,7 +36,7 @@ const MAX_EXCLUSION_MESSAGE: usize = 512;
 
 /// The inputs of the status.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(super) struct Question<'a> {
+pub(super) struct WorkloadStatusInput<'a> {
     pub(super) slice: &'a Slice,
     pub(super) key: &'a WorkloadKey,
     /// The workload in the ledger; `None` until the ledger has it.
@@ -57,7 +57,7 @@ pub(super) struct Question<'a> {
     pub(super) seen_here: Option<(&'a MemberName, &'a PlacementReport)>,
 }
 
-impl Question<'_> {
+impl WorkloadStatusInput<'_> {
     /// The workload in the ledger, with what is seen here.
     fn owned(&self) -> Option<Cow<'_, OwnedWorkload>> {
         let mut owned = Cow::Borrowed(self.owned?);
@@ -113,36 +113,36 @@ const MOST_STANDBYS: usize = 10;
 /// change.
 pub(super) fn status(
     before: &FederatedWorkloadStatus,
-    question: &Question<'_>,
+    input: &WorkloadStatusInput<'_>,
     now: &Time,
 ) -> FederatedWorkloadStatus {
     let mut status = before.clone();
     // Until the ledger has an edit, the conditions are about the generation before it.
-    let about = if question.accepted || question.problem.is_some() || question.owned.is_none() {
-        question.generation
+    let about = if input.accepted || input.problem.is_some() || input.owned.is_none() {
+        input.generation
     } else {
         before.observed_generation
     };
     status.observed_generation = about;
-    let owned = question.owned();
+    let owned = input.owned();
     if let Some(owned) = &owned {
-        fill(&mut status, question.slice, owned);
-        status.data = data::status(question.slice, question.key, owned, now);
+        fill(&mut status, input.slice, owned);
+        status.data = data::status(input.slice, input.key, owned, now);
         status.last_drill = owned.drill.as_deref().map(drill::status);
         status.last_rehearsal = drill::rehearsal(owned);
-        status.failover = tenure::status(question.slice, owned);
-        status.rollout = rollout::status(question.key, owned);
+        status.failover = tenure::status(input.slice, owned);
+        status.rollout = rollout::status(input.key, owned);
     }
     let findings = match &owned {
-        _ if !question.quorate => question.unanswered(),
-        Some(owned) => findings(&status, question, owned),
+        _ if !input.quorate => input.unanswered(),
+        Some(owned) => findings(&status, input, owned),
         None => conditions::unknown("Replicating", "the workload is not in the ledger yet"),
     };
-    let is_judged = question.quorate && question.owned.is_some();
+    let is_judged = input.quorate && input.owned.is_some();
     if is_judged && findings.iter().all(|finding| finding.kind != PROTECTED) {
         status.conditions.retain(|it| it.type_ != PROTECTED);
     }
-    if question
+    if input
         .owned
         .is_some_and(|owned| !conditions::has_succeeded(owned))
     {
@@ -160,7 +160,7 @@ pub(super) fn status(
         if finding.waits() && is_said(finding.kind) {
             continue;
         }
-        let finding = finding.with_problem(question.problem);
+        let finding = finding.with_problem(input.problem);
         let condition = finding.condition(about, now);
         set_condition(&mut status.conditions, condition);
     }
@@ -356,10 +356,10 @@ fn cut(message: &str, characters: usize) -> String {
 
 fn findings(
     status: &FederatedWorkloadStatus,
-    question: &Question<'_>,
+    input: &WorkloadStatusInput<'_>,
     owned: &OwnedWorkload,
 ) -> Vec<Finding> {
-    let slice = question.slice;
+    let slice = input.slice;
     if owned.removed {
         return conditions::while_removed(&status.placements);
     }
@@ -376,25 +376,25 @@ fn findings(
         scaled_by: owned.hosts.values().find_map(|it| Some(scaled(it)?.1)),
         desired: status.desired,
         ready: status.ready,
-        failed_start: data::failed_start(slice, question.key, owned),
+        failed_start: data::failed_start(slice, input.key, owned),
     });
-    let of_data = data::protection(question.key, owned, &status.excluded);
-    let of_data = tenure::set_aside(question.key, owned)
+    let of_data = data::protection(input.key, owned, &status.excluded);
+    let of_data = tenure::set_aside(input.key, owned)
         .or_else(|| Finding::worse(of_data, tenure::unconfirmed(owned)));
-    let of_data = match (source::transition(slice, question.key, owned), of_data) {
+    let of_data = match (source::transition(slice, input.key, owned), of_data) {
         (Some(first), second) => Finding::worse(
             Some(first),
             second.filter(|it| it.holds == ConditionStatus::False),
         ),
         (None, of_data) => of_data,
     };
-    let of_capture = question.problem.filter(|_| !question.is_deleted);
+    let of_capture = input.problem.filter(|_| !input.is_deleted);
     let of_source = Finding::worse(of_data, source::protection(owned, of_capture));
     // A drill may begin despite the last findings, so these must not hide an earlier reason.
-    let of_proofs = Finding::worse(of_source, drill::protection(question.key, owned));
-    let of_rename = super::rename::protection(slice, question.key, owned);
+    let of_proofs = Finding::worse(of_source, drill::protection(input.key, owned));
+    let of_rename = super::rename::protection(slice, input.key, owned);
     findings.extend(Finding::worse(of_proofs, of_rename));
-    if let Some(unwritable) = data::unwritable(slice, question.key, owned)
+    if let Some(unwritable) = data::unwritable(slice, input.key, owned)
         && let Some(ready) = findings
             .iter_mut()
             .find(|found| found.kind == unwritable.kind)

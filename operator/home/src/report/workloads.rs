@@ -23,7 +23,7 @@ use tracing::warn;
 
 use super::{
     divergence,
-    standing::{Standing, differs},
+    standing::{Attachment, differs},
     traffic, workload,
     write::{AFTER_FAILURE, PACE, write},
 };
@@ -86,7 +86,7 @@ impl Workloads<'_> {
         let mut was_quorate = true;
         loop {
             reports.mark_unchanged();
-            let seen = Standing::of(&standing.borrow_and_update());
+            let seen = Attachment::of(&standing.borrow_and_update());
             if !(seen.quorate && was_quorate) {
                 due.mark_all(self.local.workloads.keys());
             }
@@ -138,10 +138,10 @@ impl Workloads<'_> {
         };
         let slice = self.uplink.slice().borrow().clone();
         let Some(slice) = slice else { return Ok(false) };
-        let standing = Standing::of(&self.uplink.standing().borrow());
+        let standing = Attachment::of(&self.uplink.standing().borrow());
         let seen_here = self.seen_here(&key).filter(|_| !standing.quorate);
         let problem = self.problems.workloads.of(&key);
-        let question = workload::Question {
+        let input = workload::WorkloadStatusInput {
             slice: &slice,
             key: &key,
             owned: slice.workload(&key),
@@ -154,7 +154,7 @@ impl Workloads<'_> {
             seen_here: seen_here.as_deref().map(|it| (&self.cluster.member, it)),
         };
         let before = object.status.clone().unwrap_or_default();
-        let mut after = workload::status(&before, &question, &self.cluster.clock.now());
+        let mut after = workload::status(&before, &input, &self.cluster.clock.now());
         if let Some(noted) = self.problems.readers.of(&key) {
             after.secret_readers = noted
                 .readers
@@ -163,7 +163,7 @@ impl Workloads<'_> {
                 .take(1_000)
                 .map(ToString::to_string)
                 .collect();
-        } else if question.owned.is_none_or(|it| it.spec.sealed.is_none()) {
+        } else if input.owned.is_none_or(|it| it.spec.sealed.is_none()) {
             after.secret_readers.clear();
         }
         traffic::fill(

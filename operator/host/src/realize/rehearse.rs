@@ -13,7 +13,7 @@ use std::{
 use hanse_core::{
     id::WorkloadKey,
     inspection::Denial,
-    rehearsal::{Plan, Progress, REHEARSAL_LABEL, Scene},
+    rehearsal::{Plan, Progress, REHEARSAL_LABEL, RehearsalObjects},
     rollout::{MAX_DRILL_SECONDS, Verdict},
 };
 use hanse_operator_member::cluster::{
@@ -161,7 +161,7 @@ impl Rehearsals<'_> {
         let mut is_clean = true;
         for namespace in bounded(api.list_metadata(&which)).await? {
             let name = namespace.name_any();
-            if !Scene::is_namespace(&name, namespace.labels())
+            if !RehearsalObjects::is_namespace(&name, namespace.labels())
                 || namespace.metadata.deletion_timestamp.is_some()
             {
                 continue;
@@ -182,7 +182,7 @@ impl Rehearsals<'_> {
         let mut running = entries
             .iter()
             .filter(|(_, entry)| entry.progress.verdict.is_none());
-        running.any(|(key, _)| Scene::namespace_of(&key.id()) == namespace)
+        running.any(|(key, _)| RehearsalObjects::namespace_of(&key.id()) == namespace)
     }
 
     fn namespaces(&self) -> Api<Namespace> {
@@ -202,7 +202,7 @@ impl Rehearsals<'_> {
                 "its operator has no image configured (--fence-image and --fence-ask)".into(),
             );
         };
-        let namespace = Scene::namespace_of(&key.id());
+        let namespace = RehearsalObjects::namespace_of(&key.id());
         if let Err(error) = self.remove(&namespace).await {
             return Verdict::Inconclusive(format!("cannot remove the last rehearsal: {error}"));
         }
@@ -272,7 +272,7 @@ impl Rehearsals<'_> {
         let api = self.namespaces();
         let removal = async {
             while let Some(found) = optional(api.get_metadata(name)).await? {
-                if !Scene::is_namespace(name, found.labels()) {
+                if !RehearsalObjects::is_namespace(name, found.labels()) {
                     return Err(CallError::Refused {
                         code: 409,
                         message: format!("namespace '{name}' belongs to no rehearsal"),

@@ -41,7 +41,7 @@ struct Keys {
     members: BTreeSet<PublicKey>,
     /// The connected keys. Each key has its own channel, which says whether the key is a member's.
     /// So a change wakes only the connections of that key.
-    connected: BTreeMap<PublicKey, watch::Sender<Standing>>,
+    connected: BTreeMap<PublicKey, watch::Sender<ConnectionClass>>,
 }
 
 impl MemberKeys {
@@ -73,7 +73,7 @@ impl MemberKeys {
             known.members.remove(&key)
         };
         if let Some(connected) = known.connected.get(&key).filter(|_| is_new) {
-            connected.send_replace(Standing::of(&key, &known.members));
+            connected.send_replace(ConnectionClass::of(&key, &known.members));
         }
     }
 
@@ -84,7 +84,7 @@ impl MemberKeys {
     /// Whether `key` is a member's, for as long as a connection of it is open.
     pub(super) fn follow(&self, key: PublicKey) -> Followed {
         let mut known = self.0.lock();
-        let standing = Standing::of(&key, &known.members);
+        let standing = ConnectionClass::of(&key, &known.members);
         let connected = known.connected.entry(key);
         let connected = connected.or_insert_with(|| watch::Sender::new(standing));
         Followed {
@@ -97,7 +97,7 @@ impl MemberKeys {
 
 /// Whether a connected key is a member's.
 pub(super) struct Followed {
-    pub(super) standing: watch::Receiver<Standing>,
+    pub(super) standing: watch::Receiver<ConnectionClass>,
     keys: MemberKeys,
     key: PublicKey,
 }
@@ -125,12 +125,12 @@ pub enum NoPlace {
 
 /// Whether a connection counts as a member's or as a stranger's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum ConnectionClass {
     Member,
     Stranger,
 }
 
-impl Standing {
+impl ConnectionClass {
     pub(super) fn of(key: &PublicKey, members: &BTreeSet<PublicKey>) -> Self {
         if members.contains(key) {
             Self::Member
@@ -153,7 +153,7 @@ struct Count {
 
 impl Connections {
     /// Counts one more connection of `key` until the returned place is dropped.
-    pub(super) fn take(&self, key: PublicKey, standing: Standing) -> Result<Place, NoPlace> {
+    pub(super) fn take(&self, key: PublicKey, standing: ConnectionClass) -> Result<Place, NoPlace> {
         let mut count = self.lock();
         if count.per_key.get(&key).is_some_and(|&n| n >= MAX_PER_KEY) {
             return Err(NoPlace::TooManyOfKey);
@@ -174,10 +174,10 @@ impl Connections {
 }
 
 impl Count {
-    fn enter(&mut self, standing: Standing) -> Result<(), NoPlace> {
+    fn enter(&mut self, standing: ConnectionClass) -> Result<(), NoPlace> {
         let (count, limit, full) = match standing {
-            Standing::Member => (&mut self.members, MAX_MEMBERS, NoPlace::TooManyMembers),
-            Standing::Stranger => (
+            ConnectionClass::Member => (&mut self.members, MAX_MEMBERS, NoPlace::TooManyMembers),
+            ConnectionClass::Stranger => (
                 &mut self.strangers,
                 MAX_STRANGERS,
                 NoPlace::TooManyStrangers,
@@ -190,10 +190,10 @@ impl Count {
         Ok(())
     }
 
-    fn leave(&mut self, standing: Standing) {
+    fn leave(&mut self, standing: ConnectionClass) {
         match standing {
-            Standing::Member => self.members -= 1,
-            Standing::Stranger => self.strangers -= 1,
+            ConnectionClass::Member => self.members -= 1,
+            ConnectionClass::Stranger => self.strangers -= 1,
         }
     }
 }
@@ -203,20 +203,20 @@ impl Count {
 pub(super) struct Place {
     connections: Connections,
     key: PublicKey,
-    standing: Standing,
+    standing: ConnectionClass,
 }
 
 impl Place {
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn standing(&self) -> ConnectionClass {
         self.standing
     }
 
     /// The stranger has become a member.
     pub(super) fn promote(&mut self) -> Result<(), NoPlace> {
         let mut count = self.connections.lock();
-        count.enter(Standing::Member)?;
+        count.enter(ConnectionClass::Member)?;
         count.leave(self.standing);
-        self.standing = Standing::Member;
+        self.standing = ConnectionClass::Member;
         Ok(())
     }
 }
@@ -251,15 +251,15 @@ mod tests {
         members.replace(&[key(1), key(2), key(3)].into());
         assert!(!one.standing.has_changed().unwrap());
         assert!(two.standing.has_changed().unwrap());
-        assert_eq!(*two.standing.borrow_and_update(), Standing::Member);
+        assert_eq!(*two.standing.borrow_and_update(), ConnectionClass::Member);
         members.set(key(1), true);
         assert!(!one.standing.has_changed().unwrap());
         members.set(key(1), false);
-        assert_eq!(*one.standing.borrow_and_update(), Standing::Stranger);
+        assert_eq!(*one.standing.borrow_and_update(), ConnectionClass::Stranger);
         members.set(key(1), true);
-        assert_eq!(*one.standing.borrow_and_update(), Standing::Member);
+        assert_eq!(*one.standing.borrow_and_update(), ConnectionClass::Member);
         members.replace(&[key(3)].into());
-        assert_eq!(*one.standing.borrow_and_update(), Standing::Stranger);
+        assert_eq!(*one.standing.borrow_and_update(), ConnectionClass::Stranger);
         let again = members.follow(key(1));
         drop((one, two));
         assert_eq!(members.0.lock().connected.len(), 1);
@@ -271,44 +271,48 @@ mod tests {
     fn strangers_cannot_use_up_the_connections_of_members() {
         let connections = Connections::default();
         let strangers: Vec<Place> = (0..MAX_STRANGERS)
-            .map(|n| connections.take(key(n), Standing::Stranger).unwrap())
+            .map(|n| connections.take(key(n), ConnectionClass::Stranger).unwrap())
             .collect();
         let another = key(MAX_STRANGERS);
         assert_eq!(
-            connections.take(another, Standing::Stranger).unwrap_err(),
+            connections
+                .take(another, ConnectionClass::Stranger)
+                .unwrap_err(),
             NoPlace::TooManyStrangers
         );
-        assert!(connections.take(another, Standing::Member).is_ok());
+        assert!(connections.take(another, ConnectionClass::Member).is_ok());
         drop(strangers);
-        assert!(connections.take(another, Standing::Stranger).is_ok());
+        assert!(connections.take(another, ConnectionClass::Stranger).is_ok());
     }
 
     #[test]
     fn one_key_holds_a_bounded_number_of_connections() {
         let connections = Connections::default();
         let mut places: Vec<Place> = (0..MAX_PER_KEY)
-            .map(|_| connections.take(key(1), Standing::Member).unwrap())
+            .map(|_| connections.take(key(1), ConnectionClass::Member).unwrap())
             .collect();
         assert_eq!(
-            connections.take(key(1), Standing::Member).unwrap_err(),
+            connections
+                .take(key(1), ConnectionClass::Member)
+                .unwrap_err(),
             NoPlace::TooManyOfKey
         );
-        assert!(connections.take(key(2), Standing::Member).is_ok());
+        assert!(connections.take(key(2), ConnectionClass::Member).is_ok());
         places.pop();
-        assert!(connections.take(key(1), Standing::Member).is_ok());
+        assert!(connections.take(key(1), ConnectionClass::Member).is_ok());
     }
 
     #[test]
     fn a_stranger_that_becomes_a_member_no_longer_counts_as_a_stranger() {
         let connections = Connections::default();
         let mut places: Vec<Place> = (0..MAX_STRANGERS)
-            .map(|n| connections.take(key(n), Standing::Stranger).unwrap())
+            .map(|n| connections.take(key(n), ConnectionClass::Stranger).unwrap())
             .collect();
         places[0].promote().unwrap();
-        assert_eq!(places[0].standing(), Standing::Member);
+        assert_eq!(places[0].standing(), ConnectionClass::Member);
         assert!(
             connections
-                .take(key(MAX_STRANGERS), Standing::Stranger)
+                .take(key(MAX_STRANGERS), ConnectionClass::Stranger)
                 .is_ok()
         );
     }

@@ -34,7 +34,7 @@ use tracing::{debug, error, warn};
 
 use super::{
     address::{CONNECTION_WINDOW, PeerKey},
-    connections::{Connections, MemberKeys, NoPlace, Place, STRANGER_LIMIT, Standing},
+    connections::{ConnectionClass, Connections, MemberKeys, NoPlace, Place, STRANGER_LIMIT},
     credentials::{Credentials, keys_of},
     handshakes::{Handshakes, MAX_HANDSHAKES},
     network::{BoxedStream, Listener},
@@ -248,7 +248,7 @@ impl Server {
             request.extensions_mut().insert(PeerKey(key));
             let (method, refusals) = (request.uri().clone(), self.refusals.clone());
             let services = &self.services;
-            let is_known = *now.borrow() == Standing::Member || (services.is_voter)(&key);
+            let is_known = *now.borrow() == ConnectionClass::Member || (services.is_voter)(&key);
             let (routes, calls) = if is_known {
                 (&services.members, None)
             } else {
@@ -274,7 +274,7 @@ impl Server {
                     let now = *followed.standing.borrow_and_update();
                     apply_membership(&mut place, now, key)?;
                 }
-                () = &mut overstay, if place.standing() == Standing::Stranger => {
+                () = &mut overstay, if place.standing() == ConnectionClass::Stranger => {
                     return Err(ConnectionError::Overstayed(key));
                 }
                 () = self.stopping.cancelled(), if !stopping => {
@@ -306,26 +306,27 @@ async fn answer(
 /// is unchanged.
 fn apply_membership(
     place: &mut Place,
-    now: Standing,
+    now: ConnectionClass,
     key: PublicKey,
 ) -> Result<(), ConnectionError> {
     match (place.standing(), now) {
-        (Standing::Member, Standing::Stranger) => Err(ConnectionError::Removed(key)),
-        (Standing::Stranger, Standing::Member) => place
+        (ConnectionClass::Member, ConnectionClass::Stranger) => Err(ConnectionError::Removed(key)),
+        (ConnectionClass::Stranger, ConnectionClass::Member) => place
             .promote()
             .map_err(|why| ConnectionError::NoPlace { key, why }),
-        (Standing::Member, Standing::Member) | (Standing::Stranger, Standing::Stranger) => Ok(()),
+        (ConnectionClass::Member, ConnectionClass::Member)
+        | (ConnectionClass::Stranger, ConnectionClass::Stranger) => Ok(()),
     }
 }
 
-fn http(calls: Calls, standing: Standing) -> http2::Builder<Calls> {
+fn http(calls: Calls, standing: ConnectionClass) -> http2::Builder<Calls> {
     let mut http = http2::Builder::new(calls);
     http.timer(TokioTimer::new())
         .max_concurrent_streams(MAX_CALLS)
         .max_send_buf_size(MAX_WAITING_TO_SEND)
         .keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-    if standing == Standing::Member {
+    if standing == ConnectionClass::Member {
         http.initial_connection_window_size(CONNECTION_WINDOW);
         // A voter that stood still finds the calls that their callers gave up meanwhile. By default
         // 21 end the connection.

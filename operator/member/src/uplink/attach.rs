@@ -77,7 +77,7 @@ pub trait LocalVoter: Send + Sync {
 
 /// The voter at the other end of a stream.
 #[derive(Clone)]
-pub(super) enum Target {
+pub(super) enum StreamVoter {
     Own(Arc<dyn LocalVoter>),
     Other(Peer),
 }
@@ -200,7 +200,7 @@ pub(super) struct Attached {
 /// Opens a stream to one voter.
 pub(super) fn attach(
     settings: &UplinkSettings,
-    target: &Target,
+    target: &StreamVoter,
     newest: Option<&Slice>,
     timings: Timings,
     role: Role,
@@ -223,7 +223,7 @@ pub(super) fn attach(
 /// Sends Hello and waits for Welcome.
 async fn greet(
     peers: Arc<Peers>,
-    target: Target,
+    target: StreamVoter,
     hello: Hello,
     within: Duration,
 ) -> Result<Attached, StreamEnd> {
@@ -260,12 +260,12 @@ fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
 
 async fn connect(
     peers: &Peers,
-    target: &Target,
+    target: &StreamVoter,
     up: ReceiverStream<Up>,
 ) -> Result<DownStream, StreamEnd> {
     let voter = match target {
-        Target::Own(own) => return Ok(own.attach(up)),
-        Target::Other(voter) => voter,
+        StreamVoter::Own(own) => return Ok(own.attach(up)),
+        StreamVoter::Other(voter) => voter,
     };
     let response = FederationClient::new(peers.channel(voter))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)

@@ -72,13 +72,13 @@ struct Failsafe<'a> {
     uplink: &'a Uplink,
     entropy: &'a Entropy,
     name: MemberName,
-    desk: Mutex<Desk>,
+    desk: Mutex<PendingMessages>,
     has_challenges: Notify,
 }
 
 /// The letters under way.
 #[derive(Default)]
-struct Desk {
+struct PendingMessages {
     /// This operator's recent challenges, the oldest first.
     asked: Vec<(Instant, Digest)>,
     /// The recent letters of each member, because each letter arrives many times.

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hanse_core::id::PublicKey;
 use tokio::time::Instant;
 
-use super::attach::{LocalVoter, Target};
+use super::attach::{LocalVoter, StreamVoter};
 use crate::peer::Peer;
 
 /// The pause before an own voter that has failed is preferred again. It doubles with each failure
@@ -41,7 +41,7 @@ impl Route {
         &mut self,
         own: Option<Arc<dyn LocalVoter>>,
         voters: Vec<Peer>,
-    ) -> Option<Target> {
+    ) -> Option<StreamVoter> {
         if own.as_deref().is_some_and(|own| self.prefers(own)) {
             self.turn = 0;
         }
@@ -52,11 +52,15 @@ impl Route {
         {
             self.forgive();
         }
-        let others = voters.into_iter().map(Target::Other);
-        let targets: Vec<Target> = own.map(Target::Own).into_iter().chain(others).collect();
+        let others = voters.into_iter().map(StreamVoter::Other);
+        let targets: Vec<StreamVoter> = own
+            .map(StreamVoter::Own)
+            .into_iter()
+            .chain(others)
+            .collect();
         let is_trusted = |turn: &usize| match &targets[turn % targets.len()] {
-            Target::Own(_) => true,
-            Target::Other(voter) => !self.suspects.contains(&voter.key),
+            StreamVoter::Own(_) => true,
+            StreamVoter::Other(voter) => !self.suspects.contains(&voter.key),
         };
         let trusted = (self.turn..self.turn + targets.len()).find(is_trusted);
         self.turn = trusted.unwrap_or(self.turn).checked_rem(targets.len())?;
@@ -79,9 +83,9 @@ impl Route {
     }
 
     /// A stream through `target` has failed, or could not be opened.
-    pub(super) fn failed(&mut self, target: &Target, was_answered: bool) {
+    pub(super) fn failed(&mut self, target: &StreamVoter, was_answered: bool) {
         self.turn += 1;
-        if let Target::Own(own) = target
+        if let StreamVoter::Own(own) = target
             && let Some(leadership) = own.contact().filter(|_| !was_answered)
         {
             let term = leadership.term;
@@ -98,8 +102,8 @@ impl Route {
     }
 
     /// The voter of `target` may have caused the failure of a stream.
-    pub(super) fn suspect(&mut self, target: &Target) {
-        if let Target::Other(voter) = target {
+    pub(super) fn suspect(&mut self, target: &StreamVoter) {
+        if let StreamVoter::Other(voter) = target {
             self.suspects.insert(voter.key);
         }
     }
@@ -118,13 +122,13 @@ mod tests {
     use super::*;
     use crate::{peer::proto::federation::Up, uplink::attach::DownStream};
 
-    fn next(route: &mut Route) -> (u8, Target) {
+    fn next(route: &mut Route) -> (u8, StreamVoter) {
         let voter = |number| Peer {
             address: String::new(),
             key: PublicKey([number; 32]),
         };
         match route.choose(None, [1, 2, 3].map(voter).into()) {
-            Some(Target::Other(voter)) => (voter.key.0[0], Target::Other(voter)),
+            Some(StreamVoter::Other(voter)) => (voter.key.0[0], StreamVoter::Other(voter)),
             _ => panic!("there are only other voters"),
         }
     }
@@ -171,9 +175,9 @@ mod tests {
         };
         let own: Arc<dyn LocalVoter> = Arc::new(Leaderless);
         let mut route = Route::default();
-        route.suspect(&Target::Other(other.clone()));
-        route.failed(&Target::Own(own.clone()), false);
+        route.suspect(&StreamVoter::Other(other.clone()));
+        route.failed(&StreamVoter::Own(own.clone()), false);
         let next = route.choose(Some(own), vec![other]);
-        assert!(matches!(next, Some(Target::Other(_))));
+        assert!(matches!(next, Some(StreamVoter::Other(_))));
     }
 }

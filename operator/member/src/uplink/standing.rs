@@ -10,9 +10,9 @@ use super::handle::UplinkStanding;
 
 /// The sending half of [`Uplink::standing`](super::Uplink::standing). Its receivers are woken only
 /// by a change.
-pub(super) struct Standing(pub(super) watch::Sender<UplinkStanding>);
+pub(super) struct StandingSender(pub(super) watch::Sender<UplinkStanding>);
 
-impl Standing {
+impl StandingSender {
     pub(super) fn is_attached(&self) -> bool {
         self.0.borrow().attached
     }

@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 
 use self::conversation::Conversation;
 use super::{
-    attach::{Attached, StreamEnd, Target, UplinkSettings, attach, voters},
+    attach::{Attached, StreamEnd, StreamVoter, UplinkSettings, attach, voters},
     commands::Commands,
     feed::Feed,
     handle::{LOOKUPS_AT_ONCE, Lanes, Own, OwnCapacity, OwnNameReports, Uplink},
@@ -29,7 +29,7 @@ use super::{
     proofs::Proofs,
     refusals::Refusals,
     route::Route,
-    standing::Standing,
+    standing::StandingSender,
 };
 use crate::{environment::Suspends, peer::Peer};
 
@@ -78,7 +78,7 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         capacity: ends.capacity,
         feed: Feed::new(ends.slice),
         proofs: Proofs::new(ends.assurance, settings.checkpoint.clone()),
-        standing: Standing(ends.standing),
+        standing: StandingSender(ends.standing),
         lease: OwnLease::of_earlier_process(left),
         started,
         next_beat: 0,
@@ -106,7 +106,7 @@ struct Task {
     capacity: watch::Receiver<OwnCapacity>,
     feed: Feed,
     proofs: Proofs,
-    standing: Standing,
+    standing: StandingSender,
     lease: OwnLease,
     /// The origin of this member's monotonic clock.
     started: Instant,
@@ -206,7 +206,7 @@ impl Task {
     }
 
     /// Tells the route that a stream through `target` has ended, or could not be opened.
-    fn note_end(&mut self, target: &Target, end: &StreamEnd, was_answered: bool) {
+    fn note_end(&mut self, target: &StreamVoter, end: &StreamEnd, was_answered: bool) {
         if let StreamEnd::Silent(_) | StreamEnd::AnotherLeads = end {
             let newest = self.feed.newest();
             let leader =
@@ -242,7 +242,7 @@ impl Task {
     }
 
     /// Opens a stream, unless this member's own voter learns of another leader first.
-    async fn open(&mut self, target: &Target, role: Role) -> Result<Attached, StreamEnd> {
+    async fn open(&mut self, target: &StreamVoter, role: Role) -> Result<Attached, StreamEnd> {
         let (newest, another_leads) = (self.feed.newest(), self.another_leads());
         let opening = attach(
             &self.settings,

@@ -12,12 +12,12 @@ pub(in crate::ops) const PAUSED: &str = "Paused";
 pub(in crate::ops) const ROLLED_BACK: &str = "RolledBack";
 
 /// A rollout as the ledger has it, and as the status shows it.
-struct Standing<'a> {
+struct RolloutState<'a> {
     progress: &'a Progress,
     status: RolloutStatus,
 }
 
-impl<'a> Standing<'a> {
+impl<'a> RolloutState<'a> {
     fn of(key: &WorkloadKey, workload: &'a OwnedWorkload) -> Option<Self> {
         Some(Self {
             progress: workload.rollout.as_deref()?,
@@ -39,10 +39,10 @@ pub(super) fn news(
     old: Option<&OwnedWorkload>,
     new: &OwnedWorkload,
 ) -> Vec<News> {
-    let Some(after) = Standing::of(key, new) else {
+    let Some(after) = RolloutState::of(key, new) else {
         return Vec::new();
     };
-    let before = old.and_then(|old| Standing::of(key, old));
+    let before = old.and_then(|old| RolloutState::of(key, old));
     let events = [
         opened_stage(before.as_ref(), &after),
         entered_phase(before.as_ref(), &after),
@@ -60,8 +60,8 @@ pub(super) fn news(
 
 /// The reason and the note for the hosts that a stage has taken since `before`.
 fn opened_stage(
-    before: Option<&Standing<'_>>,
-    after: &Standing<'_>,
+    before: Option<&RolloutState<'_>>,
+    after: &RolloutState<'_>,
 ) -> Option<(&'static str, String)> {
     let before = before.filter(|before| before.progress.attempt == after.progress.attempt);
     let hosts = after.progress.hosts.keys();
@@ -80,8 +80,8 @@ fn opened_stage(
 
 /// The reason and the note for a phase that has begun since `before`.
 fn entered_phase(
-    before: Option<&Standing<'_>>,
-    after: &Standing<'_>,
+    before: Option<&RolloutState<'_>>,
+    after: &RolloutState<'_>,
 ) -> Option<(&'static str, String)> {
     if before.is_some_and(|before| before.occurrence() == after.occurrence()) {
         return None;

@@ -33,13 +33,13 @@ const AT_ONCE: usize = 64;
 const MAX_TARGETS: usize = 1_024;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Target {
+struct ProbeTarget {
     address: IpAddr,
     host: String,
     probe: RouteProbe,
 }
 
-impl Target {
+impl ProbeTarget {
     fn of(route: &Route, address: IpAddr) -> Option<Self> {
         Some(Self {
             probe: route.probe.clone()?,
@@ -97,7 +97,7 @@ fn has_route(address: IpAddr) -> bool {
 pub(super) struct Probes<'a> {
     settings: &'a Settings,
     /// The consecutive failures of each target.
-    failures: Mutex<BTreeMap<WorkloadKey, BTreeMap<Target, u8>>>,
+    failures: Mutex<BTreeMap<WorkloadKey, BTreeMap<ProbeTarget, u8>>>,
     changed: Mutex<BTreeSet<WorkloadKey>>,
     wake: Notify,
 }
@@ -132,7 +132,7 @@ impl<'a> Probes<'a> {
                 .flat_map(|it| &it.addresses);
             for target in addresses
                 .filter(|address| self.may_call(**address) && has_route(**address))
-                .filter_map(|it| Target::of(route, *it))
+                .filter_map(|it| ProbeTarget::of(route, *it))
             {
                 let count = before.get(&target).copied().unwrap_or(0);
                 failures
@@ -163,7 +163,7 @@ impl<'a> Probes<'a> {
         }
         let failures = self.failures.lock();
         let verdict = |address: &IpAddr| {
-            Some(*failures.get(key)?.get(&Target::of(route, *address)?)? != FAILURE_THRESHOLD)
+            Some(*failures.get(key)?.get(&ProbeTarget::of(route, *address)?)? != FAILURE_THRESHOLD)
         };
         verdict(&address).unwrap_or_else(|| {
             let mut endpoints = row.hosts.values().filter_map(|host| host.endpoint(route));
@@ -207,7 +207,7 @@ impl<'a> Probes<'a> {
     /// Probes for ever.
     pub(super) async fn run(&self) {
         loop {
-            let probe = |(key, target): (WorkloadKey, Target)| async move {
+            let probe = |(key, target): (WorkloadKey, ProbeTarget)| async move {
                 let passed = timeout(TIMEOUT, target.answers()).await == Ok(true);
                 self.note(key, &target, passed);
             };
@@ -218,7 +218,7 @@ impl<'a> Probes<'a> {
         }
     }
 
-    fn targets(&self) -> Vec<(WorkloadKey, Target)> {
+    fn targets(&self) -> Vec<(WorkloadKey, ProbeTarget)> {
         let failures = self.failures.lock();
         let all = failures
             .iter()
@@ -226,7 +226,7 @@ impl<'a> Probes<'a> {
         all.take(MAX_TARGETS).collect()
     }
 
-    fn note(&self, key: WorkloadKey, target: &Target, passed: bool) {
+    fn note(&self, key: WorkloadKey, target: &ProbeTarget, passed: bool) {
         let mut failures = self.failures.lock();
         let Some(count) = failures.get_mut(&key).and_then(|it| it.get_mut(target)) else {
             return;
@@ -300,7 +300,7 @@ mod tests {
                 port: socket.port(),
                 path: Some("/healthz".to_owned()),
             };
-            let target = Target {
+            let target = ProbeTarget {
                 address: socket.ip(),
                 host: host.to_owned(),
                 probe,

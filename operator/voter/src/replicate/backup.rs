@@ -18,7 +18,7 @@ use super::{
     comparison::compare_once,
     engine::VoterNode,
     ledger::{Ledger, LedgerError},
-    succession::Beginning,
+    succession::InitialReplica,
 };
 
 /// The seat of a replica that was made from a backup. The ledger gives no seat this number.
@@ -39,7 +39,7 @@ pub async fn make(ledger: &Ledger) -> io::Result<Vec<u8>> {
 
 /// Makes the replica of [`RESTORED`] from `backup`, in `directory`.
 pub fn restore(backup: &Backup, directory: &dyn Directory) -> Result<(), LedgerError> {
-    Beginning {
+    InitialReplica {
         federation: backup.head.federation,
         node: RESTORED,
         voter: VoterNode::default(),

@@ -34,7 +34,6 @@ pub use super::ledger_error::LedgerError;
 use super::{
     acknowledged::Acknowledged,
     checkpoints::{Checkpoints, Proven},
-    deposition::Deposition,
     elections::{self, Elections},
     engine::{self, VoterNode},
     fingerprints::Fingerprints,
@@ -45,6 +44,7 @@ use super::{
     network::{Dialer, Network},
     notary::Notary,
     service::{CallerKey, KnownVoters, RaftService},
+    slow_leader::SlowLeaderCheck,
     state_store::StateStore,
     unfit::Unfit,
 };
@@ -101,7 +101,7 @@ struct Shared {
     reconfiguring: Mutex<()>,
     mandate: Mutex<Option<(Voters, Arc<Mandate>)>>,
     elections: Elections,
-    deposition: Deposition,
+    slow_leader: SlowLeaderCheck,
     clock: Clock,
     applied: watch::Receiver<u64>,
     leadership: watch::Receiver<Leadership>,
@@ -191,7 +191,7 @@ impl Ledger {
                 log,
                 snapshots,
                 elections: Elections::default(),
-                deposition: Deposition::default(),
+                slow_leader: SlowLeaderCheck::default(),
                 panicked: CancellationToken::new(),
                 clock,
                 applied,
@@ -295,7 +295,7 @@ impl Ledger {
     /// Changes this voter's record of the leader's lease renewals. `change` also gets the current
     /// time on that record's clock.
     pub(crate) fn renewals(&self, change: impl FnOnce(&mut Renewals, Duration)) {
-        self.shared.deposition.renewals(change);
+        self.shared.slow_leader.renewals(change);
     }
 
     /// The voters of the current configuration; during a joint change, the voters of both
@@ -335,7 +335,7 @@ impl Ledger {
             known: self.shared.settings.known_voters.clone(),
             notary: self.shared.network.notary.clone(),
             elections: self.shared.elections.clone(),
-            deposition: self.shared.deposition.clone(),
+            slow_leader: self.shared.slow_leader.clone(),
             fingerprints: self.shared.fingerprints.clone(),
             checkpoints: self.shared.checkpoints.clone(),
             unfit: self.shared.unfit.clone(),
@@ -409,7 +409,7 @@ impl Ledger {
     pub async fn transfer_leadership(&self, successor: NodeId) -> Result<(), LedgerError> {
         let mut leadership = self.leadership();
         let vote = self.raft().server_metrics().borrow_watched().vote;
-        self.shared.deposition.transfer(vote, successor.0);
+        self.shared.slow_leader.transfer(vote, successor.0);
         self.raft()
             .trigger()
             .transfer_leader(successor.0)
@@ -501,8 +501,8 @@ impl Ledger {
         let shared = Arc::downgrade(&self.shared);
         let engine = move || shared.upgrade().map(|shared| shared.raft.clone());
         self.spawn(elections::beat(engine.clone()));
-        let deposition = self.shared.deposition.clone();
-        self.spawn(deposition.keep(self.network(), engine.clone()));
+        let slow_leader = self.shared.slow_leader.clone();
+        self.spawn(slow_leader.keep(self.network(), engine.clone()));
         let (elections, notary) = (self.shared.elections.clone(), self.network().notary);
         let defends = move || notary.challenges.challenger().is_some();
         let shared = Arc::downgrade(&self.shared);

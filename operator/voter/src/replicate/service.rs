@@ -28,13 +28,13 @@ use tonic::{Extensions, Request, Response, Status, Streaming};
 use super::{
     acknowledged::Receipt,
     checkpoints::Checkpoints,
-    deposition::{Deposition, Stance},
     elections::Elections,
     engine::{LogId, Snapshot, TypeConfig, Vote},
     fingerprints::{ANSWERS_WITHIN, Fingerprints, VERSION},
     machine::{Raft, SharedState},
     network::MAX_MESSAGE_BYTES,
     notary::Notary,
+    slow_leader::{SlowLeaderCheck, Stance},
     unfit::Unfit,
     wire::{self, WireError},
 };
@@ -76,7 +76,7 @@ pub struct RaftService {
     pub(super) known: KnownVoters,
     pub(super) notary: Arc<Notary>,
     pub(super) elections: Elections,
-    pub(super) deposition: Deposition,
+    pub(super) slow_leader: SlowLeaderCheck,
     pub(super) fingerprints: Fingerprints,
     pub(super) checkpoints: Checkpoints,
     /// Set once this replica is found to be an older copy.
@@ -177,7 +177,7 @@ impl RaftService {
         let mut rpc = wire::read_append(message)?;
         let (vote, term) = (rpc.vote, rpc.vote.leader_id.term);
         if self
-            .deposition
+            .slow_leader
             .renewals(|renewals, now| renewals.has_withdrawn(term, now))
         {
             return Err(Status::unavailable("this voter supports another candidate"));
@@ -193,7 +193,7 @@ impl RaftService {
         let response = self.raft.append_entries(rpc).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections.heard(term);
-            self.deposition.follow(vote);
+            self.slow_leader.follow(vote);
         }
         let mut answer = wire::write_append_response(&response);
         if let (AppendEntriesResponse::Success, Some(last)) = (response, last) {
@@ -206,7 +206,7 @@ impl RaftService {
     /// its leader.
     async fn is_open_to(&self, vote: &Vote) -> Result<bool, Status> {
         let own = self.own_vote().await?;
-        match self.deposition.stance(&own, vote.leader_id.node_id) {
+        match self.slow_leader.stance(&own, vote.leader_id.node_id) {
             Stance::Opposed => Err(Status::unavailable("this voter supports another candidate")),
             stance => Ok(stance == Stance::Open),
         }
@@ -412,7 +412,7 @@ impl RaftApi for RaftService {
         if is_open && asked.leader_id.term > own.term && log >= response.last_log_id {
             response.vote_granted = true;
             if asked.leader_id.node_id != own.node_id {
-                self.deposition.renewals(Renewals::withdraw);
+                self.slow_leader.renewals(Renewals::withdraw);
             }
         }
         Ok(Response::new(wire::write_vote_response(&response)))
@@ -495,7 +495,7 @@ impl RaftApi for RaftService {
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_transfer(&message)?;
         if *rpc.from_leader() == self.own_vote().await? {
-            self.deposition
+            self.slow_leader
                 .transfer(*rpc.from_leader(), *rpc.to_node_id());
         }
         let answer = self

@@ -71,7 +71,7 @@ pub fn succeed(
         .and_then(|state| state.succession.map(|succession| (state, succession)))
         .ok_or_else(|| stopped("this member was revoked, or never admitted"))?;
 
-    let beginning = Beginning {
+    let beginning = InitialReplica {
         federation: heir.federation,
         node: NodeId(succession.index),
         voter: heir.voter.clone(),
@@ -83,7 +83,7 @@ pub fn succeed(
 }
 
 /// The initial content of a replica that gets no snapshot from another replica.
-pub(super) struct Beginning<'a> {
+pub(super) struct InitialReplica<'a> {
     pub federation: FederationId,
     /// The new replica's seat.
     pub node: NodeId,
@@ -94,7 +94,7 @@ pub(super) struct Beginning<'a> {
     pub state: &'a State,
 }
 
-impl Beginning<'_> {
+impl InitialReplica<'_> {
     /// Makes the replica: a snapshot of the state, and an empty log after it.
     pub(super) fn write(&self, directory: &dyn Directory) -> Result<(), LedgerError> {
         let node = self.node.0;

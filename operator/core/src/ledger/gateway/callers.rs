@@ -124,7 +124,7 @@ impl Admitted {
             is_open: limiting.is_empty(),
             ..Self::default()
         };
-        let target = Target::of(port, &template);
+        let target = TargetPort::of(port, &template);
         let rules = limiting
             .iter()
             .flat_map(|policy| items(policy, "/spec/ingress"));
@@ -201,12 +201,12 @@ fn limits_ingress(policy: &Value, labels: &Json) -> bool {
 }
 
 /// The port of a pod to which a Service's port leads.
-struct Target {
+struct TargetPort {
     number: Option<u64>,
     name: Value,
 }
 
-impl Target {
+impl TargetPort {
     fn of(port: &ServicePort, template: &Value) -> Self {
         let written = port
             .target_port

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::scene::{Scene, policy};
+use super::scene::{RehearsalObjects, policy};
 use crate::{
     data::{DATABASE_LABEL, POD_PATCH, SKIP_ARCHIVING, clone_of, pooled_database},
     model::fields::{items, text},
@@ -15,7 +15,7 @@ const POSTGRESQL_PORT: u16 = 5432;
 /// The port at which the operator of `CloudNativePG` asks an instance for its status.
 const STATUS_PORT: u16 = 8000;
 
-impl Scene<'_> {
+impl RehearsalObjects<'_> {
     /// The `Cluster` that clones the live `follower`. It has no backups, no cloud identity and no
     /// load balancer.
     #[must_use]

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::scene::Scene;
+use super::scene::RehearsalObjects;
 use crate::{
     model::fields::{items, text},
     workload::GroupKind,
@@ -17,7 +17,7 @@ pub const RESOLVER: &str = "hanse-resolver";
 #[doc(hidden)]
 pub const RESOLVER_PORT: u16 = 5353;
 
-impl Scene<'_> {
+impl RehearsalObjects<'_> {
     /// The Service and the Deployment of the resolver.
     #[doc(hidden)]
     #[must_use]

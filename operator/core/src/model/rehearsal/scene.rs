@@ -57,7 +57,7 @@ const PRIVATE_VOLUMES: [&str; 9] = [
 ];
 
 /// The rehearsal of one workload in one member.
-pub struct Scene<'a> {
+pub struct RehearsalObjects<'a> {
     pub(super) key: &'a WorkloadKey,
     operator: &'a FenceImage,
     /// The namespace of the follower's objects.
@@ -66,7 +66,7 @@ pub struct Scene<'a> {
     pub namespace: String,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> RehearsalObjects<'a> {
     /// The namespace in which the workload with this id is rehearsed.
     #[must_use]
     pub fn namespace_of(id: &str) -> String {

@@ -1,15 +1,19 @@
 use serde_json::{Value, json};
 
-use super::Scene;
+use super::RehearsalObjects;
 use crate::workload::{FenceImage, Mode, PlacementRules, WorkloadSpec};
 
-fn in_a_guests_follower<T>(look: impl FnOnce(&Scene<'_>) -> T) -> T {
+fn in_a_guests_follower<T>(look: impl FnOnce(&RehearsalObjects<'_>) -> T) -> T {
     let key = "acme/shop/blog".parse().unwrap();
     let operator = FenceImage {
         image: "hanse:1".into(),
         ask: "hanse-fence.hanse-system.svc:7444".into(),
     };
-    look(&Scene::new(&key, &operator, "acme--shop".to_owned()))
+    look(&RehearsalObjects::new(
+        &key,
+        &operator,
+        "acme--shop".to_owned(),
+    ))
 }
 
 fn rehearsed(manifests: Vec<Value>) -> Result<Vec<Value>, String> {
@@ -159,7 +163,7 @@ fn a_database_is_cloned_from_its_follower_and_writes_to_no_archive() {
 fn the_label_alone_makes_no_namespace_a_rehearsals() {
     let labels = [(super::REHEARSAL_LABEL.to_owned(), "abc".to_owned())].into();
     let are_removed =
-        ["hanse-rehearsal-abc", "office"].map(|name| Scene::is_namespace(name, &labels));
+        ["hanse-rehearsal-abc", "office"].map(|name| RehearsalObjects::is_namespace(name, &labels));
     assert_eq!(are_removed, [true, false]);
 }
 
@@ -171,7 +175,7 @@ fn a_rehearsal_gets_the_limits_of_a_quota_without_its_usage_and_its_owners() {
     let live =
         json!({"metadata": metadata, "spec": spec, "status": {"used": {"count/jobs.batch": "0"}}});
     assert_eq!(
-        Scene::limit_like("ResourceQuota", &live),
+        RehearsalObjects::limit_like("ResourceQuota", &live),
         json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team"}, "spec": spec})
     );
 }

@@ -145,7 +145,7 @@ impl Tree {
         let mut steps = Vec::new();
         for level in &self.levels {
             if let Some(beside) = level.get(at ^ 1) {
-                steps.push(Step {
+                steps.push(MerkleStep {
                     is_left: at % 2 == 1,
                     beside: *beside,
                 });
@@ -159,11 +159,11 @@ impl Tree {
 /// The way from one leaf of a [`Tree`] to its root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Path(Vec<Step>);
+pub struct Path(Vec<MerkleStep>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Step {
+struct MerkleStep {
     /// The sibling's hash at this level.
     beside: Digest,
     is_left: bool,
@@ -175,7 +175,7 @@ impl Path {
         let start = leaf(member, assignment);
         self.0
             .iter()
-            .fold(start, |below, Step { beside, is_left }| {
+            .fold(start, |below, MerkleStep { beside, is_left }| {
                 if *is_left {
                     node(beside, &below)
                 } else {

@@ -32,13 +32,13 @@ const MAX_IN_HOST_QUEUE: usize = 4;
 /// The jobs that run or have yet to run.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    standings: BTreeMap<WorkloadKey, Standing>,
+    standings: BTreeMap<WorkloadKey, JobState>,
     /// Empty except while the queue is planned.
     reservations: BTreeMap<Team, Reservation>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Standing {
+enum JobState {
     Waiting {
         priority: i32,
         born: Generation,
@@ -74,7 +74,7 @@ impl Line {
     }
 }
 
-impl Standing {
+impl JobState {
     fn of(key: &WorkloadKey, state: &State, soft: &SoftState<'_>) -> Option<Self> {
         let workload = state.workloads.get(key)?;
         if !workload.is_open_job() || workload.spec.placement.mode == Mode::Duplicated {
@@ -114,7 +114,7 @@ impl Jobs {
     ) -> bool {
         let mut is_due = false;
         for key in due {
-            let standing = Standing::of(key, state, soft);
+            let standing = JobState::of(key, state, soft);
             is_due |= self.is_waiting(key) || self.standings.get(key) != standing.as_ref();
             match standing {
                 Some(standing) => self.standings.insert(key.clone(), standing),
@@ -129,7 +129,7 @@ impl Jobs {
     }
 
     pub(super) fn is_waiting(&self, key: &WorkloadKey) -> bool {
-        matches!(self.standings.get(key), Some(Standing::Waiting { .. }))
+        matches!(self.standings.get(key), Some(JobState::Waiting { .. }))
     }
 
     /// Lets the first job of a team that lacks quota hold up the team's later jobs.
@@ -152,15 +152,15 @@ impl Jobs {
         for (key, standing) in &self.standings {
             let line = lines.entry(key.owner.clone()).or_default();
             match standing {
-                Standing::Waiting { priority, born } => {
+                JobState::Waiting { priority, born } => {
                     line.waiting
                         .push((*priority, Reverse(*born), Reverse(key.clone())));
                 }
-                Standing::Starting(host) => {
+                JobState::Starting(host) => {
                     line.placed += 1;
                     *line.ticket.starting.entry(host.clone()).or_default() += 1;
                 }
-                Standing::Running => line.placed += 1,
+                JobState::Running => line.placed += 1,
             }
         }
         for line in lines.values_mut() {

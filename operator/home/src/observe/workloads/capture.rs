@@ -87,12 +87,12 @@ struct Look {
     found: Result<Capture, Obstacle>,
     at: Instant,
     upgrading_since: Option<Instant>,
-    surroundings: Surroundings,
+    surroundings: LastingFindings,
 }
 
 /// The parts of a look that outlast a failure.
 #[derive(Default)]
-struct Surroundings {
+struct LastingFindings {
     survey: Survey,
     /// The objects that stay in the source, each as `KIND 'NAME'`.
     left_behind: Vec<String>,
@@ -361,7 +361,7 @@ impl Observer<'_> {
         key: &ObjectKey,
         object: &FederatedWorkload,
         source: &Source,
-        surroundings: &mut Surroundings,
+        surroundings: &mut LastingFindings,
     ) -> Result<Capture, Obstacle> {
         if gitops::is_enabled(object) {
             return Err(Obstacle::new(

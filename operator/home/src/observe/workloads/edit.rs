@@ -40,7 +40,7 @@ use kube::ResourceExt;
 use tokio::time::Instant;
 
 use super::{
-    gitops::{Action, Lag, Standing, Version},
+    gitops::{Action, GitOpsFacts, Lag, Version},
     pace::Pace,
 };
 
@@ -202,7 +202,7 @@ pub(super) struct Facts<'a> {
     pub(super) memory: &'a Memory,
     pub(super) view: View<'a>,
     /// `None` unless the object has the annotation `hanse.dev/gitops`.
-    pub(super) gitops: Option<Standing>,
+    pub(super) gitops: Option<GitOpsFacts>,
     /// `None` until [`Plan::FindVersion`] has asked for the version.
     pub(super) version: Option<Version>,
     /// The object's namespace, if it belongs to a guest.

@@ -124,7 +124,7 @@ pub(super) enum Turn {
 
 /// The facts about a `GitOps` object that need no call.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Standing {
+pub(super) struct GitOpsFacts {
     /// This cluster is the workload's home.
     pub(super) is_home: bool,
     /// The object's annotation says that the ledger has, or has had, its `spec`.

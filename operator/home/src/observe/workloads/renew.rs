@@ -25,7 +25,7 @@ use super::{
     bundle::{is_main_current, main_of, rules_for_renewal},
     edit::Synced,
     object_key,
-    round::{Round, RoundError, Step},
+    round::{Round, RoundError, RoundFlow},
 };
 use crate::observe::PROPOSE_AGAIN;
 
@@ -39,10 +39,10 @@ fn known_to(members: &BTreeSet<MemberName>) -> Option<String> {
 }
 
 /// The end of a round that has nothing to renew now. With a `pause` the round runs again after it.
-fn postponed(round: &Round<'_>, pause: Option<Duration>) -> Option<Step> {
+fn postponed(round: &Round<'_>, pause: Option<Duration>) -> Option<RoundFlow> {
     let pause = pause?;
     round.problems.set(round.key, None);
-    Some(Step::Finished(Next::After(pause)))
+    Some(RoundFlow::Finished(Next::After(pause)))
 }
 
 impl Observer<'_> {
@@ -216,7 +216,7 @@ impl Observer<'_> {
         round: &Round<'_>,
         slice: &Slice,
         synced: Option<Synced>,
-    ) -> Result<Option<Step>, RoundError> {
+    ) -> Result<Option<RoundFlow>, RoundError> {
         let Some(owned) = round.owned.filter(|_| self.uplink.is_strict()) else {
             return Ok(None);
         };
@@ -257,12 +257,12 @@ impl Observer<'_> {
                     .is_some_and(|row| row.lease.is_held() && row.level < Level::TRUST)
             })
         {
-            return Ok(Some(Step::Finished(Next::After(PROPOSE_AGAIN))));
+            return Ok(Some(RoundFlow::Finished(Next::After(PROPOSE_AGAIN))));
         }
         if !self.is_genuine(slice, round.key, owned).await
             || rules.is_some() && !is_main_current(self.uplink, slice, round.key, &owned.spec).await
         {
-            return Ok(Some(Step::Finished(Next::Retry)));
+            return Ok(Some(RoundFlow::Finished(Next::Retry)));
         }
         let spec = match self
             .sealing
@@ -280,7 +280,7 @@ impl Observer<'_> {
             Err(error) => return Ok(Some(round.unsealed(&error))),
         };
         if !self.is_current(round, owned).await {
-            return Ok(Some(Step::Finished(Next::Retry)));
+            return Ok(Some(RoundFlow::Finished(Next::Retry)));
         }
         if spec.sealed == owned.spec.sealed {
             retired.clear();
@@ -299,26 +299,27 @@ impl Observer<'_> {
             spec,
         };
         let step = self.propose_renewal(round, command, exposure, kept).await?;
-        if matches!(step, Step::Again) {
+        if matches!(step, RoundFlow::Again) {
             round.remember(|memory| memory.pace.note(&retired, Instant::now()));
         }
         Ok(Some(step))
     }
 
     /// Proposes a renewal. Then publishes the warning `exposure`, and moves the mark `kept` to the
-    /// new generation. The step is [`Step::Again`] only if the ledger has accepted the renewal.
+    /// new generation. The step is [`RoundFlow::Again`] only if the ledger has accepted the
+    /// renewal.
     async fn propose_renewal(
         &self,
         round: &Round<'_>,
         command: Command,
         exposure: Option<String>,
         kept: Option<Synced>,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let generation = match self.uplink.propose(command).await? {
             Outcome::Accepted { index } => Generation(index),
             Outcome::Rejected { rejection } => {
                 round.complain("Rejected", rejection.to_string());
-                return Ok(Step::Finished(Next::After(PROPOSE_AGAIN)));
+                return Ok(RoundFlow::Finished(Next::After(PROPOSE_AGAIN)));
             }
         };
         if exposure.is_some()
@@ -345,6 +346,6 @@ impl Observer<'_> {
                 )
                 .await?;
         }
-        Ok(Step::Again)
+        Ok(RoundFlow::Again)
     }
 }

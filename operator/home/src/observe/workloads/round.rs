@@ -54,7 +54,7 @@ pub(super) enum RoundError {
 }
 
 /// How a round continues after a step.
-pub(super) enum Step {
+pub(super) enum RoundFlow {
     Again,
     Finished(Next),
 }
@@ -86,7 +86,7 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
-    pub(super) async fn execute(&self, decision: Decision) -> Result<Step, RoundError> {
+    pub(super) async fn execute(&self, decision: Decision) -> Result<RoundFlow, RoundError> {
         if matches!(
             decision,
             Decision::Invalid { .. } | Decision::Guard | Decision::Put { .. }
@@ -116,7 +116,7 @@ impl Round<'_> {
                 let generation = object.and_then(|object| object.metadata.generation);
                 self.forget_refusal();
                 self.set_problem(problem(generation, "InvalidSpec", message));
-                Ok(Step::Finished(Next::Done))
+                Ok(RoundFlow::Finished(Next::Done))
             }
             (Decision::Settled, Some(copy), Some(owned))
                 if owned.home != self.cluster.member
@@ -155,7 +155,7 @@ impl Round<'_> {
                 | Decision::Release,
                 _,
                 _,
-            ) => Ok(Step::Finished(Next::Done)),
+            ) => Ok(RoundFlow::Finished(Next::Done)),
         }
     }
 
@@ -168,14 +168,14 @@ impl Round<'_> {
     }
 
     /// Postpones the round until there is a slice that is newer than the slice of the decision.
-    fn wait_for_newer(&self) -> Step {
+    fn wait_for_newer(&self) -> RoundFlow {
         self.memories.wait(self.at);
         let slice = self.uplink.slice();
         let newer = slice.borrow().as_ref().map(|slice| slice.federation.index);
         if newer.is_some_and(|index| index > self.index) {
-            Step::Again
+            RoundFlow::Again
         } else {
-            Step::Finished(Next::Done)
+            RoundFlow::Finished(Next::Done)
         }
     }
 
@@ -198,15 +198,18 @@ impl Round<'_> {
     }
 
     /// Ends a round that could not seal the workload.
-    pub(super) fn unsealed(&self, error: &SealError) -> Step {
+    pub(super) fn unsealed(&self, error: &SealError) -> RoundFlow {
         if *error == SealError::Unanswered {
-            return Step::Finished(Next::Retry);
+            return RoundFlow::Finished(Next::Retry);
         }
         self.complain("NotSealed", error.to_string());
-        Step::Finished(Next::After(PROPOSE_AGAIN))
+        RoundFlow::Finished(Next::After(PROPOSE_AGAIN))
     }
 
-    pub(super) async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
+    pub(super) async fn hand_over(
+        &self,
+        copy: &FederatedWorkload,
+    ) -> Result<RoundFlow, RoundError> {
         let api = self.api();
         let name = self.key.name.as_str();
         // Only the answer to a write is kept with its `managedFields`.
@@ -222,21 +225,21 @@ impl Round<'_> {
             params.field_manager = Some(editable::CLIENT_SIDE_MANAGER.to_owned());
             optional(api.patch(name, &params, &Patch::Merge(editable::hand_over(&whole)))).await?;
         }
-        Ok(Step::Finished(Next::Done))
+        Ok(RoundFlow::Finished(Next::Done))
     }
 
-    async fn guard(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {
+    async fn guard(&self, object: &FederatedWorkload) -> Result<RoundFlow, RoundError> {
         let mut finalizers = object.finalizers().to_vec();
         finalizers.push(names::PLACEMENTS_FINALIZER.to_owned());
         self.patch_finalizers(object, &finalizers).await?;
-        Ok(Step::Again)
+        Ok(RoundFlow::Again)
     }
 
-    async fn release(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {
+    async fn release(&self, object: &FederatedWorkload) -> Result<RoundFlow, RoundError> {
         let mut finalizers = object.finalizers().to_vec();
         finalizers.retain(|name| name != names::PLACEMENTS_FINALIZER);
         self.patch_finalizers(object, &finalizers).await?;
-        Ok(Step::Finished(Next::Done))
+        Ok(RoundFlow::Finished(Next::Done))
     }
 
     /// Replaces the whole list of finalizers, so the object must still have the version that the
@@ -274,14 +277,14 @@ impl Round<'_> {
     /// The pause before a recently refused request is proposed again. `asked` is a specification's
     /// digest, or `None` for the removal. The request's problem stays until the ledger accepts the
     /// request. The problem of any other request is cleared.
-    fn rest(&self, asked: Option<Digest>) -> Option<Step> {
+    fn rest(&self, asked: Option<Digest>) -> Option<RoundFlow> {
         let refused = self.memories.recall(self.at, self.object).refused;
         let Some((_, at)) = refused.filter(|(refused, _)| *refused == asked) else {
             self.problems.set(self.key, None);
             return None;
         };
         let rest = PROPOSE_AGAIN.checked_sub(at.elapsed())?;
-        (!rest.is_zero()).then_some(Step::Finished(Next::After(rest)))
+        (!rest.is_zero()).then_some(RoundFlow::Finished(Next::After(rest)))
     }
 
     /// Narrows a companion to the limits of its main workload. Returns the end of the round if the
@@ -291,16 +294,16 @@ impl Round<'_> {
         spec: &mut WorkloadSpec,
         stored: Option<&WorkloadSpec>,
         digest: Digest,
-    ) -> Option<Step> {
+    ) -> Option<RoundFlow> {
         let main_key = spec.main_workload(self.key)?;
         let Some(slice) = self.uplink.slice().borrow().clone() else {
-            return Some(Step::Finished(Next::Retry));
+            return Some(RoundFlow::Finished(Next::Retry));
         };
         let main = bundle::main_of(&slice, self.key, spec).map(|row| &*row.spec);
         match bundle::rules_for_edit(spec, stored, main) {
             Ok(rules) => {
                 if !bundle::is_main_current(self.uplink, &slice, self.key, spec).await {
-                    return Some(Step::Finished(Next::Retry));
+                    return Some(RoundFlow::Finished(Next::Retry));
                 }
                 self.remember(|memory| memory.awaits_main = None);
                 spec.placement = rules;
@@ -317,7 +320,7 @@ impl Round<'_> {
 
     /// Ends the round of a companion that does not fit its main workload. A change of the main
     /// workload starts the next round.
-    fn await_main(&self, digest: Digest, message: String) -> Step {
+    fn await_main(&self, digest: Digest, message: String) -> RoundFlow {
         let since = match self.memories.recall(self.at, self.object).awaits_main {
             Some((waiting, since)) if waiting == digest => since,
             Some(_) | None => Instant::now(),
@@ -326,10 +329,10 @@ impl Round<'_> {
         let rest = MAIN_FOLLOWS_WITHIN.saturating_sub(since.elapsed());
         if rest.is_zero() {
             self.complain("InvalidSpec", message);
-            return Step::Finished(Next::After(PROPOSE_AGAIN));
+            return RoundFlow::Finished(Next::After(PROPOSE_AGAIN));
         }
         self.problems.set(self.key, None);
-        Step::Finished(Next::After(rest))
+        RoundFlow::Finished(Next::After(rest))
     }
 
     async fn put(
@@ -337,7 +340,7 @@ impl Round<'_> {
         object: &FederatedWorkload,
         base: Generation,
         mut spec: WorkloadSpec,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let digest = spec.digest();
         let stored = self.owned.filter(|row| !row.removed).map(|row| &*row.spec);
         if self.index < base.0 && (spec.has_secrets() || spec.rollout.is_some()) {
@@ -366,7 +369,7 @@ impl Round<'_> {
                 let generation = Generation(index);
                 self.note_synced(object, Synced { generation, digest })
                     .await?;
-                Ok(Step::Again)
+                Ok(RoundFlow::Again)
             }
             Outcome::Rejected { rejection } => {
                 tracing::info!(workload = %self.key, %rejection, "the ledger rejected the workload");
@@ -375,20 +378,27 @@ impl Round<'_> {
         }
     }
 
-    fn rejected(&self, object: &FederatedWorkload, digest: Digest, rejection: &Rejection) -> Step {
+    fn rejected(
+        &self,
+        object: &FederatedWorkload,
+        digest: Digest,
+        rejection: &Rejection,
+    ) -> RoundFlow {
         let generation = object.metadata.generation;
         match rejection {
             // A newer slice will show the edit that was accepted before, or that the old workload
             // is removed.
-            Rejection::Conflict { .. } | Rejection::BeingRemoved => Step::Finished(Next::Retry),
+            Rejection::Conflict { .. } | Rejection::BeingRemoved => {
+                RoundFlow::Finished(Next::Retry)
+            }
             Rejection::Invalid { reason } if older::cause_in(reason) == Cause::OverQuota => {
                 self.remember(|memory| memory.refused = Some((Some(digest), Instant::now())));
                 self.set_problem(problem(generation, "QuotaExceeded", reason.clone()));
-                Step::Finished(Next::After(PROPOSE_AGAIN))
+                RoundFlow::Finished(Next::After(PROPOSE_AGAIN))
             }
             Rejection::Invalid { reason } => {
                 self.remember(|memory| memory.rejected = Some((digest, reason.clone())));
-                Step::Again
+                RoundFlow::Again
             }
             Rejection::Unverified { .. }
             | Rejection::OutOfSequence { .. }
@@ -406,7 +416,7 @@ impl Round<'_> {
             | Rejection::NoMemory { .. } => {
                 self.remember(|memory| memory.refused = Some((Some(digest), Instant::now())));
                 self.set_problem(problem(generation, "Rejected", rejection.to_string()));
-                Step::Finished(Next::After(PROPOSE_AGAIN))
+                RoundFlow::Finished(Next::After(PROPOSE_AGAIN))
             }
         }
     }

@@ -18,7 +18,7 @@ use super::{
     edit::{Decision, Facts, Synced},
     gitops::{self, Action, Divergence, Takeover, Version},
     object_key,
-    round::{Round, RoundError, Step},
+    round::{Round, RoundError, RoundFlow},
 };
 
 impl Observer<'_> {
@@ -132,9 +132,9 @@ impl Observer<'_> {
         slice: &Slice,
         action: Action,
         synced: Option<Synced>,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let Some(object) = round.object else {
-            return Ok(Step::Finished(Next::Done));
+            return Ok(RoundFlow::Finished(Next::Done));
         };
         match action {
             Action::CatchUp {
@@ -166,7 +166,7 @@ impl Observer<'_> {
                 round
                     .note_synced(object, Synced { generation, digest })
                     .await?;
-                Ok(Step::Again)
+                Ok(RoundFlow::Again)
             }
             Action::Supersede(home) => {
                 self.accepted.set(round.key, object.metadata.generation);
@@ -182,17 +182,17 @@ impl Observer<'_> {
     }
 
     /// Ends the round, and leaves the object as it is.
-    fn leave(&self, round: &Round<'_>, divergence: Divergence, next: Next) -> Step {
+    fn leave(&self, round: &Round<'_>, divergence: Divergence, next: Next) -> RoundFlow {
         self.problems.set(round.key, None);
         self.divergences.set(round.key, Some(divergence));
-        Step::Finished(next)
+        RoundFlow::Finished(next)
     }
 }
 
 /// Notes in the object that the ledger has had its `spec`.
-async fn record(round: &Round<'_>, object: &FederatedWorkload) -> Result<Step, RoundError> {
+async fn record(round: &Round<'_>, object: &FederatedWorkload) -> Result<RoundFlow, RoundError> {
     let (name, value) = gitops::record(object);
     let patch = json!({"metadata": {"uid": object.metadata.uid, "annotations": {name: value}}});
     round.patch(&patch).await?;
-    Ok(Step::Again)
+    Ok(RoundFlow::Again)
 }

@@ -121,7 +121,7 @@ pub(super) enum Write {
 }
 
 /// The inputs of the next write.
-pub(super) struct Question<'a> {
+pub(super) struct ProfileInput<'a> {
     pub(super) name: &'a str,
     pub(super) wanted: Option<&'a Profile>,
     pub(super) stored: Option<&'a DynamicObject>,
@@ -130,27 +130,27 @@ pub(super) struct Question<'a> {
 }
 
 /// `None` if the stored object is correct, or belongs to another cluster manager.
-pub(super) fn next_write(question: &Question<'_>, now: &Time) -> Option<Write> {
-    let Some(stored) = question.stored else {
+pub(super) fn next_write(input: &ProfileInput<'_>, now: &Time) -> Option<Write> {
+    let Some(stored) = input.stored else {
         let new = || {
             with_spec(
-                DynamicObject::new(question.name, question.resource).data(json!({})),
-                question,
+                DynamicObject::new(input.name, input.resource).data(json!({})),
+                input,
             )
         };
-        return question.wanted.map(|_| Write::Create(new()));
+        return input.wanted.map(|_| Write::Create(new()));
     };
     if stored.data["spec"]["clusterManager"]["name"] != MANAGER {
         return None;
     }
-    let Some(wanted) = question.wanted else {
+    let Some(wanted) = input.wanted else {
         return stored
             .metadata
             .deletion_timestamp
             .is_none()
             .then_some(Write::Delete);
     };
-    let mut object = with_spec(stored.clone(), question);
+    let mut object = with_spec(stored.clone(), input);
     if object != *stored {
         return Some(Write::Update(object));
     }
@@ -159,21 +159,20 @@ pub(super) fn next_write(question: &Question<'_>, now: &Time) -> Option<Write> {
 }
 
 /// Labels, annotations, finalizers and owners that other controllers added stay.
-fn with_spec(mut object: DynamicObject, question: &Question<'_>) -> DynamicObject {
+fn with_spec(mut object: DynamicObject, input: &ProfileInput<'_>) -> DynamicObject {
     // The items of a list may lack their type, and an update needs it.
-    object.types = DynamicObject::new(question.name, question.resource).types;
+    object.types = DynamicObject::new(input.name, input.resource).types;
     object
         .labels_mut()
         .insert(MANAGER_LABEL.to_owned(), MANAGER.to_owned());
-    if let Some(owner) = question.owner
+    if let Some(owner) = input.owner
         && !object.owner_references().contains(owner)
     {
         let owners = object.owner_references_mut();
         owners.retain(|it| (&it.kind, &it.name) != (&owner.kind, &owner.name));
         owners.push(owner.clone());
     }
-    object.data["spec"] =
-        json!({"displayName": question.name, "clusterManager": {"name": MANAGER}});
+    object.data["spec"] = json!({"displayName": input.name, "clusterManager": {"name": MANAGER}});
     object
 }
 
@@ -224,14 +223,14 @@ mod tests {
         second: i64,
     ) -> Option<Write> {
         let kind = GroupVersionKind::gvk("multicluster.x-k8s.io", "v1alpha2", "ClusterProfile");
-        let question = Question {
+        let input = ProfileInput {
             name: NAME,
             wanted,
             stored,
             resource: &ApiResource::from_gvk(&kind),
             owner: None,
         };
-        next_write(&question, &Time(Timestamp::from_second(second).unwrap()))
+        next_write(&input, &Time(Timestamp::from_second(second).unwrap()))
     }
 
     fn published(profile: &Profile) -> DynamicObject {

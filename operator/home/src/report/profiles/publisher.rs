@@ -26,11 +26,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     AFTER_REFUSAL, owner,
-    profile::{Profile, Question, Write, next_write, profiles},
+    profile::{Profile, ProfileInput, Write, next_write, profiles},
 };
 use crate::report::{
     refused::Refused,
-    standing::{Standing, differs},
+    standing::{Attachment, differs},
 };
 
 /// Concurrent writes. Profiles are not urgent, and thousands of them must not take the API server
@@ -106,10 +106,10 @@ impl Publisher<'_> {
     /// Keeps `wanted` up to date. Ends only with the uplink.
     async fn follow(&self, uplink: &Uplink) {
         let (mut slices, mut standing) = (uplink.slice(), uplink.standing());
-        let quorum = standing.wait_for(|it| Standing::of(it).quorate);
+        let quorum = standing.wait_for(|it| Attachment::of(it).quorate);
         drop(timeout(QUORUM_WITHIN, quorum).await);
         loop {
-            let seen = Standing::of(&standing.borrow_and_update());
+            let seen = Attachment::of(&standing.borrow_and_update());
             let slice = slices.borrow_and_update().clone();
             if seen.revoked {
                 // A revoked cluster learns nothing more of the federation.
@@ -170,7 +170,7 @@ impl Publisher<'_> {
         let (Some(wanted), Ok(stored)) = (wanted, self.stored.get(key).transpose()) else {
             return Ok(());
         };
-        let question = Question {
+        let input = ProfileInput {
             name,
             wanted: wanted.as_ref(),
             stored: stored.as_deref(),
@@ -178,7 +178,7 @@ impl Publisher<'_> {
             owner: self.owner.as_ref(),
         };
         let (api, options) = (&self.api, creating());
-        match next_write(&question, &self.cluster.clock.now()) {
+        match next_write(&input, &self.cluster.clock.now()) {
             None => Ok(()),
             Some(Write::Create(new)) => bounded(api.create(&options, &new)).await.map(drop),
             Some(Write::Update(new)) => bounded(api.replace(name, &options, &new)).await.map(drop),

@@ -73,7 +73,7 @@ fn status_in(
     quorate: bool,
 ) -> FederatedWorkloadStatus {
     slice.federation.level = hanse_core::level::Level::NEWEST;
-    let question = Question {
+    let input = WorkloadStatusInput {
         key: &"acme/shop/web".parse().unwrap(),
         slice: &slice,
         owned: Some(owned),
@@ -86,7 +86,7 @@ fn status_in(
         seen_here: None,
     };
     let now = Time(Timestamp::from_second(1).unwrap());
-    status(&FederatedWorkloadStatus::default(), &question, &now)
+    status(&FederatedWorkloadStatus::default(), &input, &now)
 }
 
 fn condition<'a>(status: &'a FederatedWorkloadStatus, kind: &str) -> &'a Condition {
@@ -129,7 +129,7 @@ fn the_warning_about_claims_stays_without_a_quorum() {
         .manifests
         .push(claim.try_into().unwrap());
     let before = status_of(&owned, None, true);
-    let question = Question {
+    let input = WorkloadStatusInput {
         key: &"acme/shop/web".parse().unwrap(),
         slice: &slice("acme", "acme-1", 20),
         owned: Some(&owned),
@@ -141,11 +141,7 @@ fn the_warning_about_claims_stays_without_a_quorum() {
         revoked: false,
         seen_here: None,
     };
-    let after = status(
-        &before,
-        &question,
-        &Time(Timestamp::from_second(2).unwrap()),
-    );
+    let after = status(&before, &input, &Time(Timestamp::from_second(2).unwrap()));
     assert_eq!(condition(&after, PROTECTED), condition(&before, PROTECTED));
 }
 
@@ -268,7 +264,7 @@ fn nothing_is_ready_before_the_ledger_and_the_planner_have_the_edit() {
     };
     let owned = workload(&hosts, stale);
     let slice = slice("acme", "acme-1", 20);
-    let mut question = Question {
+    let mut input = WorkloadStatusInput {
         key: &"acme/shop/web".parse().unwrap(),
         slice: &slice,
         owned: Some(&owned),
@@ -285,14 +281,14 @@ fn nothing_is_ready_before_the_ledger_and_the_planner_have_the_edit() {
         observed_generation: Some(3),
         ..FederatedWorkloadStatus::default()
     };
-    let edited = status(&before, &question, &now);
+    let edited = status(&before, &input, &now);
     let ready = condition(&edited, "Ready");
     assert_eq!(
         (edited.observed_generation, ready.observed_generation),
         (Some(3), Some(3))
     );
-    question.accepted = true;
-    let accepted = status(&before, &question, &now);
+    input.accepted = true;
+    let accepted = status(&before, &input, &now);
     assert_eq!(accepted.observed_generation, Some(4));
     assert_eq!(
         condition_text(&accepted, "Ready"),
@@ -481,7 +477,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
     let mut slice = slice("acme", "acme-1", 20);
     let mut told = |drilled: u64, owned: &OwnedWorkload, before: &FederatedWorkloadStatus| {
         slice.federation.drilled = drilled;
-        let question = Question {
+        let input = WorkloadStatusInput {
             key: &"acme/shop/web".parse().unwrap(),
             slice: &slice,
             owned: Some(owned),
@@ -493,7 +489,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
             revoked: false,
             seen_here: None,
         };
-        status(before, &question, &Time(Timestamp::from_second(1).unwrap()))
+        status(before, &input, &Time(Timestamp::from_second(1).unwrap()))
     };
     let words = |status: &FederatedWorkloadStatus| {
         let survives = status.survives;
@@ -575,7 +571,7 @@ fn in_a_revoked_member_no_workload_waits_for_a_quorum() {
     let owned = workload(&[("acme-1", 6, true, READY)], Diagnosis::default());
     let slice = slice("acme", "acme-1", 20);
     let reasons = |owned, quorate| {
-        let question = Question {
+        let input = WorkloadStatusInput {
             key: &"acme/shop/web".parse().unwrap(),
             slice: &slice,
             owned,
@@ -588,7 +584,7 @@ fn in_a_revoked_member_no_workload_waits_for_a_quorum() {
             seen_here: None,
         };
         let now = Time(Timestamp::from_second(1).unwrap());
-        let status = status(&FederatedWorkloadStatus::default(), &question, &now);
+        let status = status(&FederatedWorkloadStatus::default(), &input, &now);
         let reasons = status.conditions.into_iter().map(|it| it.reason);
         reasons.collect::<BTreeSet<_>>()
     };
@@ -611,7 +607,7 @@ fn without_a_quorum_what_this_member_stopped_is_shown_as_stopped() {
     stopped.phase = PlacementPhase::Stopped;
     stopped.ready = 0;
     stopped.message = "stopped: this member's lease ended".to_owned();
-    let question = Question {
+    let input = WorkloadStatusInput {
         key: &"acme/shop/web".parse().unwrap(),
         slice: &slice("acme", "acme-1", 20),
         owned: Some(&owned),
@@ -624,7 +620,7 @@ fn without_a_quorum_what_this_member_stopped_is_shown_as_stopped() {
         seen_here: Some((&own, &stopped)),
     };
     let now = Time(Timestamp::from_second(1).unwrap());
-    let status = status(&FederatedWorkloadStatus::default(), &question, &now);
+    let status = status(&FederatedWorkloadStatus::default(), &input, &now);
     let placement = &status.placements[0];
     assert_eq!(
         (placement.state, placement.ready, &*placement.message),

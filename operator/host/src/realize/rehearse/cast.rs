@@ -3,7 +3,7 @@
 use hanse_core::{
     data::{Role, is_mover},
     id::WorkloadKey,
-    rehearsal::Scene,
+    rehearsal::RehearsalObjects,
     workload::{FenceImage, Manifest, WorkloadSpec},
 };
 use hanse_operator_member::cluster::{CallError, optional};
@@ -22,7 +22,7 @@ use crate::realize::{
 };
 
 pub(super) struct RehearsalInputs<'a> {
-    pub(super) scene: Scene<'a>,
+    pub(super) scene: RehearsalObjects<'a>,
     /// The quotas of the follower's namespace, and the default resources of its containers.
     pub(super) limits: Vec<Value>,
     pub(super) objects: Vec<Value>,
@@ -70,7 +70,7 @@ impl<'a> RehearsalInputs<'a> {
         let overridden = overridden.map_err(|error| error.to_string())?;
         let spec = overridden.as_ref().unwrap_or_else(|| verified.written());
 
-        let scene = Scene::new(key, operator, verified.consent().namespace.clone());
+        let scene = RehearsalObjects::new(key, operator, verified.consent().namespace.clone());
         let check = check.map(|job| scene.check_job(job)).transpose()?;
         if verified.is_guest() {
             if verified.consent().pod_security.is_none() {
@@ -125,7 +125,7 @@ async fn limits_of(rehearsals: &Rehearsals<'_>, production: &str) -> Result<Vec<
             listed
                 .iter()
                 .flatten()
-                .map(|live| Scene::limit_like(kind, &json!(live))),
+                .map(|live| RehearsalObjects::limit_like(kind, &json!(live))),
         );
     }
     Ok(limits)

@@ -8,7 +8,7 @@ use hanse_core::{
     id::WorkloadKey,
     inspection::PodRow,
     limits::NamespaceLimits,
-    rehearsal::{CHECK_JOB, PROBE_JOB, RESOLVER, Scene},
+    rehearsal::{CHECK_JOB, PROBE_JOB, RESOLVER, RehearsalObjects},
     rollout::Verdict,
     workload::GroupKind,
 };
@@ -61,7 +61,7 @@ pub(super) struct Run<'a> {
     pub(super) rehearsals: &'a Rehearsals<'a>,
     pub(super) key: &'a WorkloadKey,
     pub(super) cast: &'a RehearsalInputs<'a>,
-    pub(super) scene: &'a Scene<'a>,
+    pub(super) scene: &'a RehearsalObjects<'a>,
     pub(super) began: Instant,
 }
 
@@ -139,7 +139,11 @@ impl Run<'_> {
             .objects
             .iter()
             .partition(|object| GroupKind::of(object).has_pods());
-        let copied: Vec<_> = cast.movers.iter().flat_map(Scene::claims_of).collect();
+        let copied: Vec<_> = cast
+            .movers
+            .iter()
+            .flat_map(RehearsalObjects::claims_of)
+            .collect();
         for object in passive.into_iter().chain(&cast.secret) {
             if object["kind"] != "PersistentVolumeClaim" || !copied.contains(&name_of(object)) {
                 self.apply(object).await?;
@@ -226,11 +230,11 @@ impl Run<'_> {
 
     /// Fills new PVCs with the follower's newest copy.
     async fn restore(&self, movers: &[Value]) -> Result<(), Stop> {
-        for name in movers.iter().flat_map(Scene::claims_of) {
+        for name in movers.iter().flat_map(RehearsalObjects::claims_of) {
             let claim = self
                 .read(&self.scene.production, ("", "PersistentVolumeClaim"), name)
                 .await;
-            self.apply(&Scene::empty_claim(&claim.map_err(refused)?))
+            self.apply(&RehearsalObjects::empty_claim(&claim.map_err(refused)?))
                 .await?;
         }
         let (addresses, as_of_ms) = self.pin_one_copy(movers).await?;
@@ -240,7 +244,7 @@ impl Run<'_> {
         let jobs: Vec<_> = movers
             .iter()
             .zip(addresses)
-            .map(|(mover, address)| Scene::restore_job(mover, address, as_of_ms))
+            .map(|(mover, address)| RehearsalObjects::restore_job(mover, address, as_of_ms))
             .collect();
         for job in &jobs {
             self.apply(job).await?;

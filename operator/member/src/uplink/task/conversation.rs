@@ -14,14 +14,14 @@ use crate::{
     cluster::Answers,
     peer::proto::federation::{Acknowledgement, Capacity, Down, Heartbeat, down, up},
     uplink::{
-        attach::{Attached, DownStream, StreamEnd, Target, UpStream, usable},
+        attach::{Attached, DownStream, StreamEnd, StreamVoter, UpStream, usable},
         handle::{OwnCapacity, OwnNameReports},
     },
 };
 
 /// The state of the open stream.
 pub(super) struct Conversation {
-    pub(super) target: Target,
+    pub(super) target: StreamVoter,
     pub(super) up: UpStream,
     pub(super) down: DownStream,
     pub(super) beat: Interval,
@@ -47,7 +47,7 @@ impl Conversation {
 
     /// Whether the stream goes through this member's own voter.
     fn is_own(&self) -> bool {
-        matches!(self.target, Target::Own(_))
+        matches!(self.target, StreamVoter::Own(_))
     }
 }
 
@@ -56,7 +56,7 @@ impl Task {
     pub(super) fn begin(
         &mut self,
         attached: Attached,
-        target: Target,
+        target: StreamVoter,
         role: Role,
     ) -> Result<Conversation, StreamEnd> {
         self.silent = None;

@@ -23,7 +23,7 @@ use crate::replicate::{
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(20);
 
 /// A set of pending requests for signatures. Dropping the set cancels the requests.
-pub(in crate::replicate) struct Canvass {
+pub(in crate::replicate) struct SignatureRequests {
     network: Network,
     calls: JoinSet<Option<(PublicKey, Attestation)>>,
 }
@@ -35,7 +35,7 @@ impl Network {
         voters: &Voters,
         index: u64,
         fact: &Fact,
-    ) -> Canvass {
+    ) -> SignatureRequests {
         let mut calls = JoinSet::new();
         for (node, key) in voters
             .clone()
@@ -45,7 +45,7 @@ impl Network {
             let (line, fact) = (self.line(node, VoterNode::new("", key)), fact.clone());
             calls.spawn(async move { Some((key, line.attest(index, &fact).await?)) });
         }
-        Canvass {
+        SignatureRequests {
             network: self.clone(),
             calls,
         }
@@ -74,7 +74,7 @@ pub(in crate::replicate) fn are_most_voters(signers: &BTreeSet<PublicKey>, state
         > state.voters.len()
 }
 
-impl Canvass {
+impl SignatureRequests {
     /// Returns this voter's signature of `message` and the valid signatures of other voters, as
     /// soon as `are_enough` accepts the signers.
     pub(in crate::replicate) async fn until(

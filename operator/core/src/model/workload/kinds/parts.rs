@@ -91,7 +91,7 @@ fn parts_of(object: &Value, written: &str) -> Result<Vec<Value>, SpecError> {
             actual: written.to_owned(),
         });
     };
-    let parts = (0..parts).map(|number| Part {
+    let parts = (0..parts).map(|number| JobPart {
         number,
         parallelism: slice(parallelism, parts, number).1,
         completions: completions.map(|all| slice(all, parts, number)),
@@ -113,7 +113,7 @@ fn slice(all: u32, parts: u32, number: u32) -> (u32, u32) {
 }
 
 /// One part of a Job.
-struct Part {
+struct JobPart {
     number: u32,
     parallelism: u32,
     /// The first, and how many.
@@ -122,7 +122,7 @@ struct Part {
     is_single: bool,
 }
 
-impl Part {
+impl JobPart {
     fn written(&self, job: &Value, name: &str) -> Value {
         let mut part = job.clone();
         part["metadata"]["name"] = json!(format!("{name}-{}", self.number));

@@ -4,7 +4,7 @@
 use hanse_core::{id::Generation, slice::OwnedWorkload, workload::WorkloadSpec};
 
 use super::{Decision, Facts, Plan, Written, propose};
-use crate::observe::workloads::gitops::{Action, Divergence, Standing, Turn, Version};
+use crate::observe::workloads::gitops::{Action, Divergence, GitOpsFacts, Turn, Version};
 
 /// Replaces each decision that would rewrite or delete a `GitOps` object, or propose its edit out
 /// of turn.
@@ -20,7 +20,7 @@ pub(super) fn plan(facts: &Facts<'_>, decision: Decision) -> Plan {
 /// A valid object with the annotation `hanse.dev/gitops`.
 struct Applied<'a> {
     facts: &'a Facts<'a>,
-    standing: Standing,
+    standing: GitOpsFacts,
     written: &'a Written,
     spec: &'a WorkloadSpec,
 }
@@ -50,7 +50,7 @@ impl<'a> Applied<'a> {
 
     /// The plan for an object whose workload the ledger has. In the home the usual decision stands.
     fn screen(&self, owned: &OwnedWorkload, decision: Decision) -> Plan {
-        let Standing {
+        let GitOpsFacts {
             is_home,
             is_recorded,
             is_handed_over,

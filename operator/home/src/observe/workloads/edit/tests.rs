@@ -561,7 +561,7 @@ fn an_edit_that_equals_the_ledger_once_it_is_sealed_is_not_overruled() {
 }
 
 /// A `GitOps` object outside the home, with a commit that is not recorded.
-const ELSEWHERE: Standing = Standing {
+const ELSEWHERE: GitOpsFacts = GitOpsFacts {
     is_home: false,
     is_recorded: false,
     is_handed_over: true,
@@ -578,15 +578,15 @@ fn a_gitops_object_asks_for_its_version_only_if_no_other_fact_decides() {
         ..edited.clone()
     };
     let row = owned(5, 1);
-    let home = Standing {
+    let home = GitOpsFacts {
         is_home: true,
         ..ELSEWHERE
     };
-    let recorded = Standing {
+    let recorded = GitOpsFacts {
         is_recorded: true,
         ..ELSEWHERE
     };
-    let kept = Standing {
+    let kept = GitOpsFacts {
         is_handed_over: false,
         ..ELSEWHERE
     };

@@ -12,7 +12,7 @@ use kube::{
     runtime::events::{Event, EventType},
 };
 
-use super::{Round, RoundError, Step};
+use super::{Round, RoundError, RoundFlow};
 use crate::observe::workloads::{
     edit::{Eviction, Synced},
     spec::{object_of, spec_of},
@@ -25,7 +25,7 @@ impl Round<'_> {
         &self,
         object: &FederatedWorkload,
         owned: &OwnedWorkload,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let mut new = object.clone();
         new.spec = object_of(&owned.spec);
         new.status = None;
@@ -34,12 +34,12 @@ impl Round<'_> {
         let params = creating();
         let call = api.replace(self.key.name.as_str(), &params, &new);
         let Some(answer) = optional(call).await? else {
-            return Ok(Step::Finished(Next::Retry));
+            return Ok(RoundFlow::Finished(Next::Retry));
         };
         self.settle(answer, owned).await
     }
 
-    pub(super) async fn mirror(&self, owned: &OwnedWorkload) -> Result<Step, RoundError> {
+    pub(super) async fn mirror(&self, owned: &OwnedWorkload) -> Result<RoundFlow, RoundError> {
         let mut new = FederatedWorkload::new(self.key.name.as_str(), object_of(&owned.spec));
         new.metadata.namespace = Some(self.key.namespace.to_string());
         self.stamp(&mut new, owned);
@@ -49,7 +49,7 @@ impl Round<'_> {
             Ok(answer) => answer,
             Err(error @ CallError::NotFound { .. }) if error.lacks_namespace() => {
                 self.create_namespace().await?;
-                return Ok(Step::Again);
+                return Ok(RoundFlow::Again);
             }
             Err(error) => return Err(error.into()),
         };
@@ -103,7 +103,7 @@ impl Round<'_> {
         &self,
         answer: FederatedWorkload,
         owned: &OwnedWorkload,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let given = owned.spec.digest();
         let stored = spec_of(&answer.spec, &self.key.namespace).map_or(given, |spec| spec.digest());
         let synced = Synced {
@@ -115,7 +115,7 @@ impl Round<'_> {
         if stored != given {
             self.note_synced(&answer, synced).await?;
         }
-        Ok(Step::Again)
+        Ok(RoundFlow::Again)
     }
 
     pub(super) async fn publish_edit_conflict(
@@ -176,7 +176,10 @@ impl Round<'_> {
 
     /// Deletes the copy of a workload that was removed in another cluster, if the object still has
     /// the version that was read.
-    pub(super) async fn drop_copy(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {
+    pub(super) async fn drop_copy(
+        &self,
+        object: &FederatedWorkload,
+    ) -> Result<RoundFlow, RoundError> {
         tracing::info!(workload = %self.key, "the workload was removed in another cluster, deleting its copy");
         // The file of a copy can be applied again by mistake; the Event tells that user why the
         // object is deleted.
@@ -199,6 +202,6 @@ impl Round<'_> {
         let params = DeleteParams::default().preconditions(exactly);
         optional(api.delete(self.key.name.as_str(), &params)).await?;
         // The watch will show the deletion; the next round removes the finalizer.
-        Ok(Step::Finished(Next::Done))
+        Ok(RoundFlow::Finished(Next::Done))
     }
 }

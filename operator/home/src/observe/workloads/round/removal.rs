@@ -18,7 +18,7 @@ use kube::{
 };
 use tokio::time::Instant;
 
-use super::{Round, RoundError, Step, problem};
+use super::{Round, RoundError, RoundFlow, problem};
 use crate::observe::PROPOSE_AGAIN;
 
 /// No watch shows that the objects of a source have been deleted.
@@ -63,14 +63,14 @@ impl Round<'_> {
         &self,
         object: &FederatedWorkload,
         seen: Generation,
-    ) -> Result<Step, RoundError> {
+    ) -> Result<RoundFlow, RoundError> {
         let mut orphan = is_orphaned(object);
         if let Some(owned) = self.owned.filter(|_| !orphan)
             && let Some(wait) = wait_for_source(self.key, owned)
         {
             if !self.has_lost_application(owned).await? {
                 self.complain("Rejected", wait);
-                return Ok(Step::Finished(Next::After(LOOK_AGAIN)));
+                return Ok(RoundFlow::Finished(Next::After(LOOK_AGAIN)));
             }
             // Nothing can return to this source, so the application stays where it runs.
             orphan = owned.runs_outside_source();
@@ -88,13 +88,13 @@ impl Round<'_> {
                 tracing::info!(workload = %self.key, index, "the ledger accepted the removal");
                 self.name_copies(object).await;
                 self.remember(|memory| memory.decided = index);
-                Ok(Step::Again)
+                Ok(RoundFlow::Again)
             }
             Outcome::Rejected { rejection } => {
                 let generation = object.metadata.generation;
                 self.remember(|memory| memory.refused = Some((None, Instant::now())));
                 self.set_problem(problem(generation, "Rejected", rejection.to_string()));
-                Ok(Step::Finished(Next::After(PROPOSE_AGAIN)))
+                Ok(RoundFlow::Finished(Next::After(PROPOSE_AGAIN)))
             }
         }
     }
@@ -125,7 +125,7 @@ impl Round<'_> {
 
     /// Ends the round of a new workload whose name belongs to a kept copy. The end of that copy
     /// starts the next round.
-    pub(super) fn await_kept_copy(&self) -> Option<Step> {
+    pub(super) fn await_kept_copy(&self) -> Option<RoundFlow> {
         let (member, _) = self.owned?.keepers().next()?;
         let (namespace, name) = (&self.key.namespace, &self.key.name);
         let message = format!(
@@ -133,6 +133,6 @@ impl Round<'_> {
              `kubectl hanse federate {name} -n {namespace} --restore`, or give the copy up with `kubectl hanse erase {namespace}/{name} {member}`"
         );
         self.complain(COPY_KEPT, message);
-        Some(Step::Finished(Next::Done))
+        Some(RoundFlow::Finished(Next::Done))
     }
 }

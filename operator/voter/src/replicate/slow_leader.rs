@@ -35,13 +35,13 @@ pub(super) enum Stance {
 
 /// This voter's opinion of its leader. Clones share the state.
 #[derive(Clone)]
-pub(super) struct Deposition {
+pub(super) struct SlowLeaderCheck {
     started: Instant,
-    opinion: Arc<Mutex<Opinion>>,
+    opinion: Arc<Mutex<LeaderRecord>>,
 }
 
 #[derive(Default)]
-struct Opinion {
+struct LeaderRecord {
     renewals: Renewals,
     /// The vote of the leader that was heard last.
     leader: Option<Vote>,
@@ -49,7 +49,7 @@ struct Opinion {
     transfer: Option<(Vote, u64)>,
 }
 
-impl Default for Deposition {
+impl Default for SlowLeaderCheck {
     fn default() -> Self {
         Self {
             started: Instant::now(),
@@ -58,7 +58,7 @@ impl Default for Deposition {
     }
 }
 
-impl Deposition {
+impl SlowLeaderCheck {
     /// Reads or changes the record of renewals. `action` also gets the present time on the clock of
     /// that record.
     pub(super) fn renewals<T>(&self, action: impl FnOnce(&mut Renewals, Duration) -> T) -> T {
