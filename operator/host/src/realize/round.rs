@@ -1,5 +1,9 @@
 //! One round: one reconcile, which takes a placement from the slice to its report. [`Rounds::run`]
-//! chooses between realizing and removing.
+//! chooses between realizing and removing. [`Rounds::realize`] has the main path: prepare, apply
+//! and report.
+//!
+//! A future is as large as the largest future that it awaits, and each running round has its own.
+//! So the large steps are awaited through `Box::pin`, and take memory only while they run.
 
 mod tasks;
 mod warnings;
@@ -9,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 use hanse_core::{
     command::Command,
     data::Role,
-    id::WorkloadKey,
+    id::{Digest, WorkloadKey},
     slice::{AssignedPlacement, Slice},
 };
 use hanse_operator_member::{
@@ -21,7 +25,7 @@ use tracing::warn;
 use super::{
     apply::Host,
     build::{
-        build,
+        Built, build,
         verify::{Refusal, Verified, verify},
     },
     bundles::Bundles,
@@ -30,8 +34,8 @@ use super::{
     guests::{Guests, admission::Unadmitted},
     inputs::Inputs,
     ledger::LOOK_AGAIN,
-    objects::inventory::Inventory,
-    prerequisites::Prerequisites,
+    objects::{id::ObjectId, inventory::Inventory},
+    prerequisites::{PrerequisiteCheck, Prerequisites},
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
     source::{SourceRole, Sources},
@@ -67,6 +71,29 @@ pub(super) struct Rounds<'a> {
     pub(super) remover: &'a Remover<'a>,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) reporter: &'a Reporter<'a>,
+}
+
+/// The results of a round's first step that its later steps need, besides the objects.
+struct Prepared {
+    /// The placement's tasks, each with the digest of its manifest.
+    tasks: Vec<(ObjectId, Digest)>,
+    /// The objects whose pods may be stuck on an old template.
+    ordered: Vec<ObjectId>,
+    /// The warnings about the specification.
+    warnings: Vec<String>,
+    copy_targets: Vec<CopyTarget>,
+    chore: Option<Chore>,
+    prerequisites: PrerequisiteCheck,
+}
+
+/// The results of applying a round's objects.
+struct Applied {
+    findings: Findings,
+    is_source: bool,
+    /// The time at which the movers need their orders again.
+    movers_due: Next,
+    /// The time at which the source has to be checked again.
+    source_due: Next,
 }
 
 impl Rounds<'_> {
@@ -114,10 +141,12 @@ impl Rounds<'_> {
             // Later primaries wait for this confirmation, so it is sent even if the placement is
             // refused.
             (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
-                Box::pin(self.keep_tenure(&slice, key, placement)).await;
+                Box::pin(self.realize_within_tenure(&slice, key, placement)).await;
                 self.copies.confirm_demotion(key, removal).await
             }
-            (Some(placement), _) => Box::pin(self.keep_tenure(&slice, key, placement)).await,
+            (Some(placement), _) => {
+                Box::pin(self.realize_within_tenure(&slice, key, placement)).await
+            }
             (None, Some(removal)) => self.remover.remove(key, removal).await,
             // A workload without a row in the slice is not deleted.
             (None, None) => {
@@ -129,7 +158,7 @@ impl Rounds<'_> {
 
     /// Realizes a placement, and runs the steps of its tenure before and afterwards. Those steps
     /// run even if the placement is refused.
-    async fn keep_tenure(
+    async fn realize_within_tenure(
         &self,
         slice: &Slice,
         key: &WorkloadKey,
@@ -165,22 +194,35 @@ impl Rounds<'_> {
         })
     }
 
-    /// Verifies, builds, applies and reports a placement. A step that needs another round returns
-    /// the time at which that round is due.
+    /// Takes a placement through the three steps of a round, and returns the time at which the
+    /// next round is due.
     async fn realize(
         &self,
         slice: &Slice,
         key: &WorkloadKey,
         placement: &AssignedPlacement,
     ) -> Next {
-        self.gates.note_failure(key, placement);
-        let verified = match self.admit(slice, key, placement).await {
-            Ok(verified) => verified,
+        let (built, mut prepared) = match Box::pin(self.prepare(slice, key, placement)).await {
+            Ok(result) => result,
             Err(next) => return next,
         };
+        let applied = Box::pin(self.apply(key, built, &mut prepared)).await;
+        Box::pin(self.report(slice, key, placement, prepared, applied)).await
+    }
+
+    /// Verifies a placement, builds its objects, and checks their prerequisites. An error ends the
+    /// round, and says when to retry.
+    async fn prepare<'p>(
+        &'p self,
+        slice: &'p Slice,
+        key: &'p WorkloadKey,
+        placement: &'p AssignedPlacement,
+    ) -> Result<(Built<'p>, Prepared), Next> {
+        self.gates.note_failure(key, placement);
+        let verified = self.admit(slice, key, placement).await?;
         self.stores.workloads.learn_namespace(&verified);
         if self.remover.resume_copy(key).await.is_err() {
-            return Next::Retry;
+            return Err(Next::Retry);
         }
         self.stores.workloads.learn_rules(&verified);
         self.stores.workloads.learn_routes(&verified);
@@ -188,45 +230,94 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
-        let mut copy_targets = CopyTarget::all(&verified);
+        let copy_targets = CopyTarget::all(&verified);
         // The nodes of a source have pulled the images already, and its hold refuses Jobs.
         let chore = Chore::of(&verified, || {
             !verified.spec().has_source_in(&self.stores.cluster.member)
                 && self.guests.may_run_jobs(&verified)
         });
-        if let Err(next) = Box::pin(self.discard_database(&verified)).await {
-            return next;
-        }
+        Box::pin(self.discard_database(&verified)).await?;
 
         let mut built = build(verified);
-        let Ok(checked) = Box::pin(self.prerequisites.check(&mut built)).await else {
-            return Next::Retry;
+        let Ok(prerequisites) = Box::pin(self.prerequisites.check(&mut built)).await else {
+            return Err(Next::Retry);
         };
-        if checked.must_wait {
+        if prerequisites.must_wait {
             let findings = Findings {
-                waiting: checked.missing.clone().map(Into::into),
-                unprepared: checked.missing.clone(),
+                waiting: prerequisites.missing.clone().map(Into::into),
+                unprepared: prerequisites.missing.clone(),
                 ..Findings::default()
             };
             self.reporter
                 .applied(key, placement, &findings, warnings)
                 .await;
-            return checked.next();
+            return Err(prerequisites.next());
         }
+        let prepared = Prepared {
+            tasks,
+            ordered,
+            warnings,
+            copy_targets,
+            chore,
+            prerequisites,
+        };
+        Ok((built, prepared))
+    }
+
+    /// Fits the objects to the state of the data and of a source, and applies them.
+    async fn apply(
+        &self,
+        key: &WorkloadKey,
+        mut built: Built<'_>,
+        prepared: &mut Prepared,
+    ) -> Applied {
         Box::pin(self.copies.place_movers(&mut built)).await;
-        for target in &mut copy_targets {
+        let targets = &mut prepared.copy_targets;
+        for target in targets.iter_mut() {
             self.copies
                 .keep_barrier(&mut built, self.stores.live, target);
         }
-        let awaits_promotion = copy_targets.iter().any(CopyTarget::awaits_promotion);
+        let awaits_promotion = targets.iter().any(CopyTarget::awaits_promotion);
         let source = Box::pin(self.sources.prepare(&mut built, awaits_promotion)).await;
         let orders = Orders::of(&built);
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
-        findings.unprepared.clone_from(&checked.missing);
+        let missing = &prepared.prerequisites.missing;
+        findings.unprepared.clone_from(missing);
         let is_source = matches!(source, SourceRole::Source(_));
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
+        Applied {
+            findings,
+            is_source,
+            movers_due,
+            source_due,
+        }
+    }
 
+    /// Sends the report, replaces stuck pods, and confirms finished work to the ledger. Returns
+    /// the time at which the next round is due.
+    async fn report(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+        prepared: Prepared,
+        applied: Applied,
+    ) -> Next {
+        let Prepared {
+            tasks,
+            ordered,
+            warnings,
+            copy_targets,
+            chore,
+            prerequisites,
+        } = prepared;
+        let Applied {
+            findings,
+            is_source,
+            movers_due,
+            source_due,
+        } = applied;
         self.copies.learn(key, copy_targets, chore);
         let names_due = self.resolve_host_names(key).await;
         let reporting = self.reporter.applied(key, placement, &findings, warnings);
@@ -241,7 +332,7 @@ impl Rounds<'_> {
             return next.sooner(movers_due);
         }
         let due = source_due.or(report_due.or(stuck_due).sooner(names_due));
-        due.sooner(movers_due).sooner(checked.next())
+        due.sooner(movers_due).sooner(prerequisites.next())
     }
 
     /// Deletes the instances of a database that is to be cloned anew. An error ends the round, and
