@@ -49,7 +49,7 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
     (
         "host/src",
         &["realize"],
-        "metrics fence_address objects acme ledger build state stores prerequisites inputs status source tenure bundles guests remove data apply gates restarts trial rehearse inspect round follow run",
+        "metrics step fence_address objects acme ledger build state stores prerequisites inputs status source tenure bundles guests remove data apply gates restarts trial rehearse inspect round follow run",
     ),
     (
         "core/src",

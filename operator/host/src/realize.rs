@@ -15,6 +15,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`metrics`] | the metrics of rounds |
+//! | [`step`] | the result of a step that may have to wait |
 //! | [`fence_address`] | looks up the address at which fences reach the operators |
 //! | [`objects`] | reads, writes and watches this cluster's objects, and stores the inventories |
 //! | [`acme`] | stores the DNS-01 challenges of ACME clients |
@@ -73,6 +74,7 @@ mod run;
 mod source;
 mod state;
 mod status;
+mod step;
 mod stores;
 mod tenure;
 mod trial;

@@ -42,6 +42,7 @@ use super::{
     },
     source::Sources,
     status::{Reporter, findings::WATCH_FAILED},
+    step::StepState::WaitingFor,
     stores::Stores,
     tenure::Tenures,
 };
@@ -259,7 +260,8 @@ impl Remover<'_> {
             namespace::keep(self.stores.client, &made).await?;
         }
         if !is_former_source
-            && let Some(cause) = Box::pin(self.unfence_source(key, &inventory, removal)).await?
+            && let WaitingFor(cause) =
+                Box::pin(self.unfence_source(key, &inventory, removal)).await?
         {
             return Ok(vec![cause.into()]);
         }
@@ -273,7 +275,9 @@ impl Remover<'_> {
             if is_former_source {
                 self.sources.forget_source(key, observed).await?;
             } else {
-                let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
+                let waits = Box::pin(self.sources.leave(key, observed, removal))
+                    .await?
+                    .into_cause();
                 pending.extend(waits.map(|cause| Wait::from(format!("waiting: {cause}"))));
             }
         }
@@ -281,7 +285,8 @@ impl Remover<'_> {
             self.end_copy(kept, keep).await?;
         }
         if pending.is_empty() {
-            pending.extend(self.await_fences(key, removal).await?.map(Wait::from));
+            let waits = self.await_fences(key, removal).await?.into_cause();
+            pending.extend(waits.map(Wait::from));
         }
         for left in &left {
             info!(workload = %key, left, "object retained");

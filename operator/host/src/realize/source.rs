@@ -41,6 +41,10 @@ use super::{
         owned::light,
     },
     status::findings::Findings,
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
     stores::Stores,
 };
 
@@ -69,13 +73,10 @@ pub(super) enum SourceRole {
     Host(Option<String>),
     Source(Box<Prepared>),
     /// This member was the source, and still has that source's hold.
-    Former(Box<Observed>, Pending),
+    Former(Box<Observed>, StepResult),
     /// This member is to be the source, and may not touch the application yet.
-    Waiting(Pending),
+    Waiting(StepResult),
 }
-
-/// The cause of a wait, or the error.
-type Pending = Result<Option<String>, CallError>;
 
 /// The state of a source.
 pub(super) struct Prepared {
@@ -88,7 +89,7 @@ pub(super) struct Prepared {
     loss: Option<Wait>,
     /// Why a restore has not ended.
     restoring: Option<String>,
-    pending: Pending,
+    pending: StepResult,
 }
 
 fn missing_label(namespace: &str) -> String {
@@ -164,8 +165,10 @@ impl Sources<'_> {
         let known = known.flatten();
         if handover.is_some() && known.is_none() {
             match self.can_take_over(key, &observed).await {
-                Ok(None) => {}
-                Ok(Some(cause)) => return SourceRole::Host(Some(format!("it waits for {cause}"))),
+                Ok(Done) => {}
+                Ok(WaitingFor(cause)) => {
+                    return SourceRole::Host(Some(format!("it waits for {cause}")));
+                }
                 Err(error) => return SourceRole::Host(Some(error.to_string())),
             }
         }
@@ -187,17 +190,18 @@ impl Sources<'_> {
             handover,
             loss: None,
             restoring: None,
-            pending: Ok(None),
+            pending: Ok(Done),
         };
         let preparing = self.prepare_source(built, &mut prepared, known.as_deref(), restore);
-        if let Some(wait) = Box::pin(preparing).await.transpose() {
+        let recorded = Box::pin(preparing).await;
+        if !matches!(recorded, Ok(Done)) {
             apply_nothing(built);
-            return SourceRole::Waiting(wait.map(Some));
+            return SourceRole::Waiting(recorded);
         }
         // A follower's mover would overwrite the files of running pods, and copies need a hold that
         // works.
         let serves = built.verified.placement().role.is_some_and(Role::serves);
-        if !matches!(prepared.pending, Ok(None)) && (prepared.observed.runs || !serves) {
+        if !matches!(prepared.pending, Ok(Done)) && (prepared.observed.runs || !serves) {
             apply_nothing(built);
         }
         SourceRole::Source(Box::new(prepared))
@@ -211,10 +215,10 @@ impl Sources<'_> {
         prepared: &mut Prepared,
         known: Option<&Observed>,
         restore: Option<restore::Restore>,
-    ) -> Pending {
+    ) -> StepResult {
         let (key, observed) = (built.verified.key(), &mut prepared.observed);
         if !self.has_consent(observed, known).await? {
-            return Ok(Some(missing_label(&observed.namespace)));
+            return Ok(WaitingFor(missing_label(&observed.namespace)));
         }
         let claims = self.live_claims(&observed.namespace).await?;
         observed.claims = volumes::compare(built, known, &claims);
@@ -226,16 +230,19 @@ impl Sources<'_> {
         self.adopt_new_claims(key, observed).await;
         built.verified.set_observed(observed.clone());
         prepared.pending = self.observe(key, observed).await;
-        if let Ok(cause) = &prepared.pending {
+        if let Ok(hold) = &prepared.pending {
             prepared.pending = self
-                .stop_harmful_movers(built, observed, &claims, cause.clone())
+                .stop_harmful_movers(built, observed, &claims, hold.clone())
                 .await;
         }
-        if let Some(restore) = restore.filter(|_| matches!(prepared.pending, Ok(None))) {
+        if let Some(restore) = restore.filter(|_| matches!(prepared.pending, Ok(Done))) {
             let restored = Box::pin(self.restore(key, observed, &restore)).await;
-            prepared.restoring = restored.unwrap_or_else(|error| Some(error.to_string()));
+            prepared.restoring = match restored {
+                Ok(state) => state.into_cause(),
+                Err(error) => Some(error.to_string()),
+            };
         }
-        Ok(None)
+        Ok(Done)
     }
 
     /// Whether the namespace's administrator consents. A consent stays for the objects and pods
@@ -278,7 +285,7 @@ impl Sources<'_> {
         observed.runs = !built.verified.placement().prepared;
         built.verified.set_observed(*observed.clone());
         let pending = Box::pin(self.take_back(built, &observed)).await;
-        if matches!(pending, Ok(None)) {
+        if matches!(pending, Ok(Done)) {
             let left = Self::left_objects(built, &observed);
             built.verified.add_entries(left);
         } else {
@@ -287,11 +294,7 @@ impl Sources<'_> {
         SourceRole::Former(observed, pending)
     }
 
-    async fn observe(
-        &self,
-        key: &WorkloadKey,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    async fn observe(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
         self.stores.live.sources.lock().insert(key.clone());
@@ -303,7 +306,7 @@ impl Sources<'_> {
             self.label(key, id, version).await?;
         }
         let Some(holder) = self.holder(key, observed) else {
-            return Ok(None);
+            return Ok(Done);
         };
         bind(&objects.bindings, self.stores.cluster, namespace).await?;
         if observed.runs {
@@ -353,12 +356,12 @@ impl Sources<'_> {
             }
             // Until the round has no findings, an object may have the replicas of the source, or
             // may have left the release.
-            SourceRole::Former(observed, Ok(None))
+            SourceRole::Former(observed, Ok(Done))
                 if findings.is_empty() && findings.lingering.is_empty() =>
             {
-                self.forget_source(key, &observed).await.map(|()| None)
+                self.forget_source(key, &observed).await.map(|()| Done)
             }
-            SourceRole::Former(_, Ok(None)) => return Next::After(fences::CHECK_EVERY),
+            SourceRole::Former(_, Ok(Done)) => return Next::After(fences::CHECK_EVERY),
             SourceRole::Former(_, pending) | SourceRole::Waiting(pending) => pending,
             SourceRole::Source(mut prepared) => {
                 let (loss, restoring) = (prepared.loss.take(), prepared.restoring.take());
@@ -372,9 +375,9 @@ impl Sources<'_> {
             }
         };
         match pending {
-            Ok(None) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
-            Ok(None) => return Next::After(fences::CHECK_EVERY),
-            Ok(cause) => findings.waiting = cause.map(Into::into),
+            Ok(Done) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
+            Ok(Done) => return Next::After(fences::CHECK_EVERY),
+            Ok(WaitingFor(cause)) => findings.waiting = Some(cause.into()),
             Err(error) => findings.refuse("source".to_owned(), &error),
         }
         Next::After(2 * LOOK_AGAIN)
@@ -385,14 +388,16 @@ impl Sources<'_> {
         key: &WorkloadKey,
         prepared: Prepared,
         findings: &mut Findings,
-    ) -> Pending {
+    ) -> StepResult {
         let holder = self.holder(key, &prepared.observed);
         match (&prepared.pending, &prepared.handover, holder) {
-            (Ok(None), Some(handover), holder) => {
+            (Ok(Done), Some(handover), holder) => {
                 if let Some(holder) = holder {
                     let fencing = prepared.fencing.as_ref();
-                    findings.unprepared =
-                        self.require_fences(&holder, fencing, true, false).await?;
+                    findings.unprepared = self
+                        .require_fences(&holder, fencing, true, false)
+                        .await?
+                        .into_cause();
                 }
                 if findings.unprepared.is_none() {
                     // The handover takes Hanse's fields out of a `Cluster`, so the webhook has to
@@ -400,9 +405,9 @@ impl Sources<'_> {
                     self.set_up_database(key, &prepared.observed, true).await?;
                     Box::pin(self.hand_over(key, handover)).await?;
                 }
-                Ok(None)
+                Ok(Done)
             }
-            (Ok(None), None, Some(holder)) => self.run_pods(&holder, &prepared, findings).await,
+            (Ok(Done), None, Some(holder)) => self.run_pods(&holder, &prepared, findings).await,
             _ => prepared.pending,
         }
     }
@@ -413,7 +418,7 @@ impl Sources<'_> {
         holder: &HoldClient<'_>,
         prepared: &Prepared,
         findings: &mut Findings,
-    ) -> Result<Option<String>, CallError> {
+    ) -> StepResult {
         let (observed, fencing) = (&prepared.observed, prepared.fencing.as_ref());
         let are_movers_ready = findings.is_empty();
         findings.unprepared = match fencing {
@@ -424,7 +429,8 @@ impl Sources<'_> {
         if findings.unprepared.is_none() {
             findings.unprepared = self
                 .require_fences(holder, fencing, are_movers_ready, observed.runs)
-                .await?;
+                .await?
+                .into_cause();
         }
         let is_prepared = findings.unprepared.is_none();
         // A database that keeps its role keeps serving, so a refusal blocks no pod.
@@ -435,7 +441,7 @@ impl Sources<'_> {
             findings.refuse("the role of its database".to_owned(), &error);
         }
         if !observed.runs || !self.stores.ledger.holds_lease() {
-            return Ok(None);
+            return Ok(Done);
         }
         // Only a guard keeps a pod from the volumes of a mover that has yet to learn its new role.
         let is_restored = are_movers_ready && is_prepared && !prepared.awaits_promotion;
@@ -443,10 +449,11 @@ impl Sources<'_> {
         if self.has_backoff(observed) {
             holder.wake_again().await?;
         }
-        if let Some(fencing) = fencing.filter(|_| is_prepared && pending.is_none()) {
+        if let Some(fencing) = fencing.filter(|_| is_prepared && pending.is_done()) {
             findings.unprepared = self
                 .replace_unfenced(holder, observed, fencing, are_movers_ready)
-                .await?;
+                .await?
+                .into_cause();
         }
         Ok(pending)
     }
@@ -461,26 +468,18 @@ impl Sources<'_> {
 
     /// Closes the hold on the pods of a `Single` that another member may start. Returns the cause
     /// of a wait.
-    pub(super) async fn stop(
-        &self,
-        key: &WorkloadKey,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn stop(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
         match self.holder(key, observed) {
             Some(holder) => holder.close(false).await,
-            None => Ok(None),
+            None => Ok(Done),
         }
     }
 
     /// Opens a hold that only the end of the lease has closed.
-    pub(super) async fn resume(
-        &self,
-        key: &WorkloadKey,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn resume(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
         match self.holder(key, observed) {
             Some(holder) => holder.open(false).await,
-            None => Ok(None),
+            None => Ok(Done),
         }
     }
 

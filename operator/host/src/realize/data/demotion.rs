@@ -28,7 +28,7 @@ impl Copies<'_> {
             return Ok(false);
         };
         if let Some(observed) = &inventory.source
-            && Box::pin(self.sources.stop(key, observed)).await?.is_some()
+            && !Box::pin(self.sources.stop(key, observed)).await?.is_done()
         {
             return Ok(true);
         }

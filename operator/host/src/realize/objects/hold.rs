@@ -17,6 +17,10 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{Actor, Objects, Write, id::ObjectId};
+use crate::realize::step::{
+    StepResult,
+    StepState::{Done, WaitingFor},
+};
 
 const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`, and restart \
     an API server that has seen the policy's binding deleted";
@@ -53,7 +57,7 @@ pub(crate) struct HoldClient<'a> {
 impl HoldClient<'_> {
     /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the
     /// volumes while the hold is closed.
-    pub(crate) async fn close(&self, follows: bool) -> Result<Option<String>, CallError> {
+    pub(crate) async fn close(&self, follows: bool) -> StepResult {
         let found = self.config_map().await?.unwrap_or_default();
         let mut closed = self.closed(self.has_fences && found[FENCED] == "true");
         if follows || found[FOLLOWED] == "true" {
@@ -70,7 +74,7 @@ impl HoldClient<'_> {
             .as_ref()
             .map_or_else(CallError::is_transient, |is_denied| *is_denied)
         {
-            return Ok(Some(NO_POLICY.to_owned()));
+            return Ok(WaitingFor(NO_POLICY.to_owned()));
         }
         let is_task = |pod: &Value| {
             let job = &pod["metadata"]["labels"]["batch.kubernetes.io/job-name"];
@@ -87,8 +91,14 @@ impl HoldClient<'_> {
                 .await?;
         }
         Ok(match pods.first() {
-            Some(pod) => Some(format!("the end of pod {}", pod["metadata"]["name"])),
-            None => (!is_denied?).then(|| NO_POLICY.to_owned()),
+            Some(pod) => WaitingFor(format!("the end of pod {}", pod["metadata"]["name"])),
+            None => {
+                if is_denied? {
+                    Done
+                } else {
+                    WaitingFor(NO_POLICY.to_owned())
+                }
+            }
         })
     }
 
@@ -119,7 +129,7 @@ impl HoldClient<'_> {
     }
 
     /// Tests that the hold would work. A hold that exists stays open or closed.
-    pub(crate) async fn test(&self) -> Result<Option<String>, CallError> {
+    pub(crate) async fn test(&self) -> StepResult {
         let open = self.opened(false, false);
         match self.config_map().await? {
             None => self.put(&open).await?,
@@ -130,26 +140,26 @@ impl HoldClient<'_> {
         }
         match self.denies(&Hold::test_pod(self.key)).await {
             Err(error) if !error.lacks_rights() => Err(error),
-            Ok(true) => Ok(None),
-            Ok(false) | Err(_) => Ok(Some(NO_POLICY.to_owned())),
+            Ok(true) => Ok(Done),
+            Ok(false) | Err(_) => Ok(WaitingFor(NO_POLICY.to_owned())),
         }
     }
 
     /// Admits the application's pods, and makes their controllers retry at once. If the volumes
     /// have followed another primary, the hold stays closed until the mover's last restore is done.
-    pub(crate) async fn open(&self, is_restored: bool) -> Result<Option<String>, CallError> {
+    pub(crate) async fn open(&self, is_restored: bool) -> StepResult {
         let found = self.config_map().await?.unwrap_or_default();
         if found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored {
-            return Ok(None);
+            return Ok(Done);
         }
         let is_fenced = self.has_fences && found[FENCED] == "true";
         self.put(&self.opened(is_fenced, true)).await?;
         if self.denies(&self.hold.application_pod(self.key)).await? {
-            return Ok(Some("the API server to admit its pods".to_owned()));
+            return Ok(WaitingFor("the API server to admit its pods".to_owned()));
         }
         self.wake(|set| set["spec"]["replicas"] != 0).await?;
         self.put(&self.opened(is_fenced, false)).await?;
-        Ok(None)
+        Ok(Done)
     }
 
     /// Wakes the controllers that lack a pod although the hold is open.

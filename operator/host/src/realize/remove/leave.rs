@@ -12,7 +12,13 @@ use hanse_operator_member::cluster::CallError;
 use serde_json::json;
 
 use super::Remover;
-use crate::realize::objects::{inventory::Inventory, marks::workload_of, used::retention};
+use crate::realize::{
+    objects::{inventory::Inventory, marks::workload_of, used::retention},
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
+};
 
 /// The longest time for which a deletion waits until the controllers have replaced the fenced pods.
 const REPLACED_WITHIN: Duration = Duration::from_mins(5);
@@ -63,27 +69,28 @@ impl Remover<'_> {
         key: &WorkloadKey,
         inventory: &Inventory,
         removal: Removal,
-    ) -> Result<Option<String>, CallError> {
+    ) -> StepResult {
         let Some(observed) = inventory.source.as_ref().filter(|_| removal.deleted) else {
-            return Ok(None);
+            return Ok(Done);
         };
         self.sources.replace_fenced(key, observed).await
     }
 
     /// Returns the cause of a wait while a pod that stays still needs passes for its fence. The
     /// passes end when the removal is confirmed.
-    pub(super) async fn await_fences(
-        &self,
-        key: &WorkloadKey,
-        removal: Removal,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn await_fences(&self, key: &WorkloadKey, removal: Removal) -> StepResult {
         if !removal.deleted || removal.idle {
-            return Ok(None);
+            return Ok(Done);
         }
         let roll = self.tenures.call_roll(key, removal.epoch).await?;
         let is_released =
             removal.keep == Keep::Everything && !roll.is_behind && !roll.has_old_fence;
         let waits = roll.running > 0 && !is_released && roll.waited < REPLACED_WITHIN;
-        Ok(waits.then(|| "its pods with a fence are being replaced".to_owned()))
+        if waits {
+            return Ok(WaitingFor(
+                "its pods with a fence are being replaced".to_owned(),
+            ));
+        }
+        Ok(Done)
     }
 }

@@ -33,6 +33,7 @@ use crate::realize::{
         stop::{Running, is_stopped},
     },
     source::Sources,
+    step::StepState::Done,
     stores::Stores,
 };
 
@@ -210,7 +211,7 @@ impl Stopper<'_> {
         let hold = async |(key, observed, is_frozen): (WorkloadKey, Box<Observed>, bool)| {
             let stop = async {
                 if is_frozen && self.sources.has_only_fenced_pods(&key, &observed).await? {
-                    return Ok(None);
+                    return Ok(Done);
                 }
                 self.sources.stop(&key, &observed).await
             };

@@ -14,6 +14,10 @@ use super::{Sources, fences::name_of};
 use crate::realize::{
     build::Built,
     objects::{id::ObjectId, inventory::Observed},
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
 };
 
 /// The `Cluster` among the objects of `built`, with its additions.
@@ -77,24 +81,22 @@ impl Sources<'_> {
     }
 
     /// Returns a message about an instance of the database that has no fence yet.
-    pub(super) async fn unfenced_instance(
-        &self,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn unfenced_instance(&self, observed: &Observed) -> StepResult {
         let Some((id, _)) = &observed.database else {
-            return Ok(None);
+            return Ok(Done);
         };
         let instances = ListParams::default().labels(&format!(
             "{DATABASE_LABEL}={},cnpg.io/podRole=instance",
             id.name
         ));
         let pods = self.stores.objects.pods(&id.namespace, &instances).await?;
-        Ok(pods.iter().find(|pod| !Admission::has_fence(pod)).map(|pod| {
-            format!(
-                "pod '{}' has no fence yet, and CloudNativePG restarts it; with `primaryUpdateStrategy: supervised`, promote another instance",
-                name_of(pod)
-            )
-        }))
+        let Some(pod) = pods.iter().find(|pod| !Admission::has_fence(pod)) else {
+            return Ok(Done);
+        };
+        Ok(WaitingFor(format!(
+            "pod '{}' has no fence yet, and CloudNativePG restarts it; with `primaryUpdateStrategy: supervised`, promote another instance",
+            name_of(pod)
+        )))
     }
 
     /// Removes Hanse's additions from a primary's `Cluster`. The database of a follower would take

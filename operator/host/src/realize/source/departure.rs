@@ -20,8 +20,11 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Pending, Sources, namespace_id};
-use crate::realize::objects::{id::ObjectId, inventory::Observed, marks::LABELS};
+use super::{Sources, namespace_id};
+use crate::realize::{
+    objects::{id::ObjectId, inventory::Observed, marks::LABELS},
+    step::{StepResult, StepState::Done},
+};
 
 impl Sources<'_> {
     /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens
@@ -31,7 +34,7 @@ impl Sources<'_> {
         key: &WorkloadKey,
         observed: &Observed,
         removal: Removal,
-    ) -> Pending {
+    ) -> StepResult {
         if removal.deleted {
             self.release_copies(key, observed, removal).await?;
         }
@@ -39,10 +42,10 @@ impl Sources<'_> {
             holder.has_fences = false;
             let pending = match (removal.deleted, removal.keep) {
                 (false, _) => holder.close(true).await?,
-                (true, Keep::Everything) => None,
+                (true, Keep::Everything) => Done,
                 (true, Keep::Nothing | Keep::Volumes) => holder.open(true).await?,
             };
-            if pending.is_some() {
+            if !pending.is_done() {
                 return Ok(pending);
             }
             holder.remove_if_open().await?;
@@ -58,7 +61,7 @@ impl Sources<'_> {
             }
         }
         self.stores.live.sources.lock().remove(key);
-        Ok(None)
+        Ok(Done)
     }
 
     /// Removes the webhook's label from a namespace without a hold.

@@ -16,13 +16,17 @@ use hanse_core::{
 use hanse_operator_member::cluster::CallError;
 use serde_json::Value;
 
-use super::{Pending, Sources};
+use super::Sources;
 use crate::realize::{
     build::verify::Verified,
     objects::{
         Actor, PodAction,
         hold::HoldClient,
         inventory::{FenceTrial, Observed},
+    },
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
     },
 };
 
@@ -80,23 +84,20 @@ impl Fencing {
     }
 }
 
-async fn test_webhook(
-    holder: &HoldClient<'_>,
-    fencing: &Fencing,
-) -> Result<Option<String>, CallError> {
+async fn test_webhook(holder: &HoldClient<'_>, fencing: &Fencing) -> StepResult {
     for (object, pod) in &fencing.test_pods {
         match holder.try_pod(pod).await {
             Ok(pod) if fencing.admission.is_in(&pod) => {}
-            Ok(_) => return Ok(Some(NO_WEBHOOK.to_owned())),
+            Ok(_) => return Ok(WaitingFor(NO_WEBHOOK.to_owned())),
             Err(error) if error.is_transient() => return Err(error),
             Err(error) => {
-                return Ok(Some(format!(
+                return Ok(WaitingFor(format!(
                     "the cluster refuses a pod of {object} with a fence: {error}"
                 )));
             }
         }
     }
-    Ok(None)
+    Ok(Done)
 }
 
 impl Sources<'_> {
@@ -109,31 +110,31 @@ impl Sources<'_> {
         fencing: Option<&Fencing>,
         are_movers_ready: bool,
         with_trial: bool,
-    ) -> Pending {
+    ) -> StepResult {
         if let Some(fencing) = fencing
             && !holder.requires_fences().await?
         {
             // A mover that runs proves that the nodes can pull the fence's image.
             if !are_movers_ready {
-                return Ok(Some(
+                return Ok(WaitingFor(
                     "its pods get their fences once the movers are ready".to_owned(),
                 ));
             }
-            if let Some(obstacle) = test_webhook(holder, fencing).await? {
-                return Ok(Some(obstacle));
+            if let WaitingFor(obstacle) = test_webhook(holder, fencing).await? {
+                return Ok(WaitingFor(obstacle));
             }
             // Fences that the ledger relies on are required again at once, also if somebody has
             // deleted the hold.
             if with_trial
                 && !fencing.is_confirmed
-                && let Some(obstacle) = self.try_fences(holder, &fencing.trial_pods).await?
+                && let WaitingFor(obstacle) = self.try_fences(holder, &fencing.trial_pods).await?
             {
-                return Ok(Some(obstacle));
+                return Ok(WaitingFor(obstacle));
             }
             self.end_trial(holder.key, holder.namespace).await?;
         }
         holder.require_fences(fencing.is_some()).await?;
-        Ok(None)
+        Ok(Done)
     }
 
     /// Replaces the next pod that lacks its fence. Returns a message about the remaining work.
@@ -143,18 +144,18 @@ impl Sources<'_> {
         observed: &Observed,
         fencing: &Fencing,
         are_movers_ready: bool,
-    ) -> Result<Option<String>, CallError> {
+    ) -> StepResult {
         // The application's pods would not become ready while their database restarts.
-        if let Some(step) = self.unfenced_instance(observed).await? {
-            return Ok(Some(step));
+        if let WaitingFor(step) = self.unfenced_instance(observed).await? {
+            return Ok(WaitingFor(step));
         }
         let pods = holder.pods().await?;
         let unfenced: Vec<_> = pods
             .iter()
             .filter(|pod| !fencing.admission.is_in(pod))
             .collect();
-        if let Some(step) = self.watch_trial(holder.key, fencing, &pods).await? {
-            return Ok(Some(step));
+        if let WaitingFor(step) = self.watch_trial(holder.key, fencing, &pods).await? {
+            return Ok(WaitingFor(step));
         }
         let Some(first) = unfenced.first() else {
             if fencing.stops_hard && !fencing.is_confirmed {
@@ -165,19 +166,19 @@ impl Sources<'_> {
                 };
                 self.stores.ledger.confirm(confirmation).await;
             }
-            return Ok(None);
+            return Ok(Done);
         };
         let obstacle = if are_movers_ready {
             test_webhook(holder, fencing).await?
         } else {
-            Some("a mover is not ready".to_owned())
+            WaitingFor("a mover is not ready".to_owned())
         };
         let step = match obstacle {
-            Some(obstacle) => obstacle,
-            None => evict_next(holder, &pods, &unfenced).await?,
+            WaitingFor(obstacle) => obstacle,
+            Done => evict_next(holder, &pods, &unfenced).await?,
         };
         let (count, name) = (unfenced.len(), name_of(first));
-        Ok(Some(format!(
+        Ok(WaitingFor(format!(
             "{count} of its pods have no fence yet, such as '{name}'; {step}"
         )))
     }
@@ -189,13 +190,13 @@ impl Sources<'_> {
         key: &WorkloadKey,
         fencing: &Fencing,
         pods: &[Value],
-    ) -> Result<Option<String>, CallError> {
+    ) -> StepResult {
         let inventories = self.stores.inventories;
         let on_trial = inventories
             .get(key)
             .filter(|known| known.fence_trial != Some(FenceTrial::Passed));
         let Some(mut inventory) = on_trial else {
-            return Ok(None);
+            return Ok(Done);
         };
         let mut fenced = pods
             .iter()
@@ -217,12 +218,13 @@ impl Sources<'_> {
             inventory.fence_trial = result;
             inventories.store(key, inventory).await?;
         }
-        Ok(starting.map(|pod| {
-            format!(
+        Ok(match starting {
+            Some(pod) => WaitingFor(format!(
                 "its pods get their fences, and the restart waits for pod '{}'",
                 name_of(pod)
-            )
-        }))
+            )),
+            None => Done,
+        })
     }
 
     /// Replaces the fenced pods after a failed trial. Returns a message with the cause; `None` if
@@ -276,9 +278,9 @@ impl Sources<'_> {
         &self,
         key: &WorkloadKey,
         observed: &Observed,
-    ) -> Pending {
+    ) -> StepResult {
         let Some(holder) = self.holder(key, observed) else {
-            return Ok(None);
+            return Ok(Done);
         };
         holder.require_fences(false).await?;
         self.end_trial(key, holder.namespace).await?;
@@ -289,7 +291,7 @@ impl Sources<'_> {
             .filter(|pod| Admission::has_fence(pod))
             .collect();
         if fenced.is_empty() {
-            return Ok(None);
+            return Ok(Done);
         }
         // Such a pod has run nothing of the application, and would keep the restart of the others
         // waiting.
@@ -301,7 +303,7 @@ impl Sources<'_> {
         }
         let step = evict_next(&holder, &pods, &fenced).await?;
         let all = deletion_of(holder.namespace, &fenced);
-        Ok(Some(format!(
+        Ok(WaitingFor(format!(
             "its pods with a fence are being replaced one by one, or all at once by {all}; {step}"
         )))
     }

@@ -18,10 +18,14 @@ use hanse_operator_member::cluster::CallError;
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::json;
 
-use super::{Pending, Sources, bind, deployed::Deployed, fences::is_replaced};
+use super::{Sources, bind, deployed::Deployed, fences::is_replaced};
 use crate::realize::{
     build::Built,
     objects::{Actor, claims::CLAIM, id::ObjectId, inventory::Observed},
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
 };
 
 /// An owner's order to restore.
@@ -87,7 +91,7 @@ impl Sources<'_> {
         key: &WorkloadKey,
         observed: &Observed,
         restore: &Restore,
-    ) -> Pending {
+    ) -> StepResult {
         let stores = self.stores;
         bind(
             &stores.objects.bindings,
@@ -95,13 +99,15 @@ impl Sources<'_> {
             key.namespace.as_str(),
         )
         .await?;
-        let (mut wait, mut written, mut has_other_secrets) = (None, Vec::new(), false);
+        let mut state = Done;
+        let mut written = Vec::new();
+        let mut has_other_secrets = false;
         for deployed in &restore.objects {
             let id = &deployed.id;
             let found = stores.objects.get(id, &deployed.version).await?;
             match found {
                 Some(found) if found.metadata.deletion_timestamp.is_some() => {
-                    wait = Some(format!("{id} is still being deleted"));
+                    state = WaitingFor(format!("{id} is still being deleted"));
                 }
                 Some(found) if !may_overwrite(key, restore, deployed, &found) => {}
                 Some(_) | None if !self.is_confined(key, deployed).await? => {}
@@ -125,7 +131,7 @@ impl Sources<'_> {
                     .await?;
             }
         }
-        if wait.is_none() {
+        if state.is_done() {
             let request = Steering::ConfirmRestore {
                 asked: restore.asked,
                 watermark: self.watermark_of(&restore.source, &restore.objects).await?,
@@ -136,7 +142,7 @@ impl Sources<'_> {
                 .confirm(Command::Steer { workload, request })
                 .await;
         }
-        Ok(wait)
+        Ok(state)
     }
 
     /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token

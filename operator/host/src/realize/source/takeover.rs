@@ -39,6 +39,10 @@ use crate::realize::{
         inventory::{Entry, FenceTrial, Inventory, Observed},
         marks::{self, Marks},
     },
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
 };
 
 /// The prefixes of the field managers that deploy a source.
@@ -123,17 +127,13 @@ impl Sources<'_> {
 
     /// Returns the reason why this cluster cannot be a source yet, if any. Meanwhile the cluster
     /// stays an ordinary host, so that a takeover stops no application.
-    pub(super) async fn can_take_over(
-        &self,
-        key: &WorkloadKey,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn can_take_over(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
         if !allows_sources(self.stores.client, &observed.namespace).await? {
-            return Ok(Some(super::missing_label(&observed.namespace)));
+            return Ok(WaitingFor(super::missing_label(&observed.namespace)));
         }
         match self.holder(key, observed) {
             Some(holder) => holder.test().await,
-            None => Ok(None),
+            None => Ok(Done),
         }
     }
 
@@ -288,24 +288,20 @@ impl Sources<'_> {
 
     /// Turns the objects of a former source into the objects of an ordinary host. Returns the cause
     /// of a wait.
-    pub(super) async fn take_back(
-        &self,
-        built: &Built<'_>,
-        observed: &Observed,
-    ) -> Result<Option<String>, CallError> {
+    pub(super) async fn take_back(&self, built: &Built<'_>, observed: &Observed) -> StepResult {
         let (verified, key) = (&built.verified, built.verified.key());
         if let Some(holder) = self
             .holder(key, observed)
             .filter(|_| verified.placement().prepared)
-            && let Some(cause) = holder.close(true).await?
+            && let WaitingFor(cause) = holder.close(true).await?
         {
-            return Ok(Some(cause));
+            return Ok(WaitingFor(cause));
         }
         let Some(source) = verified.spec().source.as_deref() else {
-            return Ok(None);
+            return Ok(Done);
         };
         if !allows_sources(self.stores.client, &observed.namespace).await? {
-            return Ok(Some(super::missing_label(&observed.namespace)));
+            return Ok(WaitingFor(super::missing_label(&observed.namespace)));
         }
         self.relabel_records(key, source, (OF_HELM, OF_HANSE))
             .await?;
@@ -320,7 +316,7 @@ impl Sources<'_> {
                     .await?;
             }
         }
-        Ok(None)
+        Ok(Done)
     }
 
     /// Adds Hanse's marks to an object of a former source, and transfers the fields of the

@@ -13,8 +13,14 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Pending, Sources, fences::name_of};
-use crate::realize::objects::{Actor, PodAction, Write, hold::HoldClient, id::ObjectId};
+use super::{Sources, fences::name_of};
+use crate::realize::{
+    objects::{Actor, PodAction, Write, hold::HoldClient, id::ObjectId},
+    step::{
+        StepResult,
+        StepState::{Done, WaitingFor},
+    },
+};
 
 /// The timeout of a trial pod. A fence gets its pass within seconds, and the movers have pulled its
 /// image to some nodes. A new node takes longer.
@@ -84,11 +90,11 @@ fn node_for<'a>(trial: &Value, running: &'a [Value]) -> Option<&'a str> {
 
 impl Sources<'_> {
     /// Runs the `wanted` trial pods. Returns why the fences are not proven yet.
-    pub(super) async fn try_fences(&self, holder: &HoldClient<'_>, wanted: &[Value]) -> Pending {
+    pub(super) async fn try_fences(&self, holder: &HoldClient<'_>, wanted: &[Value]) -> StepResult {
         let (key, now) = (holder.key, self.stores.cluster.clock.now().0.as_second());
         let next_trial = self.stores.inventories.read(key, |known| known.next_trial);
         if next_trial.flatten().is_some_and(|time| now < time) {
-            return Ok(Some(UNREACHED.to_owned()));
+            return Ok(WaitingFor(UNREACHED.to_owned()));
         }
         let (trials, mut is_waiting) = (self.trial_pods(key, holder.namespace).await?, false);
         for pod in wanted {
@@ -97,7 +103,7 @@ impl Sources<'_> {
                 if age_in_seconds(trial, now) > ASK_NODE_AGAIN.as_secs().cast_signed() {
                     self.end_trial(key, holder.namespace).await?;
                 }
-                return Ok(Some(cause));
+                return Ok(WaitingFor(cause));
             }
             match trial {
                 Some(trial) if has_passed(trial) => continue,
@@ -106,12 +112,12 @@ impl Sources<'_> {
                 {
                     self.postpone_trial(key, now).await?;
                     self.end_trial(key, holder.namespace).await?;
-                    return Ok(Some(UNREACHED.to_owned()));
+                    return Ok(WaitingFor(UNREACHED.to_owned()));
                 }
                 Some(_) => {}
                 None => match start(holder, pod).await {
                     Err(error) if !error.is_transient() => {
-                        return Ok(Some(format!(
+                        return Ok(WaitingFor(format!(
                             "the cluster refuses a trial pod with a fence: {error}"
                         )));
                     }
@@ -120,7 +126,10 @@ impl Sources<'_> {
             }
             is_waiting = true;
         }
-        Ok(is_waiting.then(|| match next_trial.flatten() {
+        if !is_waiting {
+            return Ok(Done);
+        }
+        Ok(WaitingFor(match next_trial.flatten() {
             Some(_) => UNREACHED.to_owned(),
             None => {
                 "its pods get their fences once the fence of a trial pod has its pass".to_owned()

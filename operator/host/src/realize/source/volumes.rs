@@ -13,10 +13,11 @@ use hanse_core::{
 use hanse_operator_member::cluster::CallError;
 use serde_json::json;
 
-use super::{Pending, Sources};
+use super::Sources;
 use crate::realize::{
     build::Built,
     objects::{claims, inventory::Observed},
+    step::{StepResult, StepState},
 };
 
 /// The PVCs of a namespace, by name.
@@ -145,14 +146,14 @@ impl Sources<'_> {
 
     /// Stops each mover that is the last user of a deleted PVC, or that follows while the hold is
     /// not proven to work. A deleted PVC is still copied while the application uses it, and for a
-    /// handover. Returns the `cause` of the round's wait.
+    /// handover. `hold` is the state of the hold's test, and is returned unchanged.
     pub(super) async fn stop_harmful_movers(
         &self,
         built: &mut Built<'_>,
         observed: &Observed,
         live: &Claims,
-        cause: Option<String>,
-    ) -> Pending {
+        hold: StepState,
+    ) -> StepResult {
         let role = built.verified.placement().role;
         let mut deleted: Vec<_> = live.iter().filter(|(_, claim)| claim.is_deleted).collect();
         if let Some(holder) = self
@@ -166,7 +167,7 @@ impl Sources<'_> {
                 !is_handed_over && !pods.iter().any(|pod| claims::mounts(pod, name))
             });
         }
-        let is_unproven = cause.is_some() && !role.is_some_and(Role::serves);
+        let is_unproven = !hold.is_done() && !role.is_some_and(Role::serves);
         let harmful = built.objects.extract_if(.., |mover| {
             let pod = &mover.object["spec"]["template"];
             is_mover(&mover.object)
@@ -183,6 +184,6 @@ impl Sources<'_> {
             }
             built.done.insert(mover.id);
         }
-        Ok(cause)
+        Ok(hold)
     }
 }
