@@ -42,7 +42,7 @@ pub use model::{
     traffic, usage, workload, zone,
 };
 #[doc(hidden)]
-pub use model::{limits, watermark};
+pub use model::{fields, limits, watermark};
 pub use proof::{audit_report, backup, checkpoint, evidence, known_owners, statement};
 pub use query::{checkup, inquiry, inspection, offers, trial};
 

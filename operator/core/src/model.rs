@@ -7,7 +7,8 @@ pub mod data;
 pub mod description;
 pub mod domain;
 pub mod exported;
-pub(crate) mod fields;
+#[doc(hidden)]
+pub mod fields;
 pub mod grant;
 pub mod health;
 pub mod isolation;

@@ -3,6 +3,7 @@
 
 use hanse_core::{
     data::ChartSettings,
+    fields,
     limits::NamespaceLimits,
     workload::{Consistency, GroupKind, Mode, PodSecurity, SOURCE_LABEL, Source, WorkloadSpec},
 };
@@ -194,10 +195,7 @@ pub(super) fn text(
     setting: &Setting,
 ) -> String {
     let own = setting.owner_of(&found.source);
-    let partners: Vec<_> = written["placement"]["owners"]
-        .as_array()
-        .into_iter()
-        .flatten()
+    let partners: Vec<_> = fields::items(written, "/placement/owners")
         .filter_map(Value::as_str)
         .collect();
     let sections = [
@@ -512,10 +510,7 @@ fn expectations(draft: &WorkloadSpec, written: &Value) -> Vec<String> {
 
 /// The longest `initialDelaySeconds` of a startup or readiness probe.
 fn longest_probe_delay(object: &Value) -> u64 {
-    let containers = object["spec"]["template"]["spec"]["containers"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let containers = fields::items(object, "/spec/template/spec/containers");
     let probes =
         containers.flat_map(|container| [&container["startupProbe"], &container["readinessProbe"]]);
     probes

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use hanse_core::{
     data::is_mover,
+    fields,
     rehearsal::RehearsalObjects,
     source::{
         Capture, INDIRECT_KINDS, KINDS, OWNED_KINDS, Owners, Selection, helm::OF_HELM,
@@ -241,7 +242,7 @@ fn id_of(object: &Value) -> String {
 /// Whether a `DaemonSet` serves the nodes of this cluster, and so has no place in another cluster.
 fn is_node_agent(set: &Value) -> bool {
     let pod = &set["spec"]["template"]["spec"];
-    let mut volumes = pod["volumes"].as_array().into_iter().flatten();
+    let mut volumes = fields::items(pod, "/volumes");
     pod["hostPID"] == true
         || pod["hostNetwork"] == true
         || volumes.any(|it| it["hostPath"].is_object())
@@ -295,11 +296,7 @@ pub(super) async fn shared_claim(
                     .any(|claim| object["metadata"]["name"] == *claim)
         };
         if let Some(claim) = objects.iter().find(is_copied) {
-            let other = clean(
-                mover["metadata"]["labels"][WORKLOAD_NAME_LABEL]
-                    .as_str()
-                    .unwrap_or_default(),
-            );
+            let other = clean(fields::label(&mover, WORKLOAD_NAME_LABEL).unwrap_or_default());
             return Ok(Some(format!(
                 "workload '{other}' copies {} too, and the pods of one volume have to fail over together: delete that workload, and federate \
                  both applications as one, with --selector or as the whole namespace",

@@ -54,7 +54,7 @@ pub fn maker(object: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let metadata = &object["metadata"];
     let (kind, name) = (text(&object["kind"]), text(&metadata["name"]));
-    let mut owners = metadata["ownerReferences"].as_array().into_iter().flatten();
+    let mut owners = items(metadata, "/ownerReferences");
     if let Some(owner) = owners.find(|it| it["controller"] == true) {
         return Some(format!(
             "{} '{}' controls it",

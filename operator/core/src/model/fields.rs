@@ -4,24 +4,40 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-/// A text; empty if there is none.
-pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
+/// The string at a JSON pointer; empty if there is no string.
+#[must_use]
+pub fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     let found = object.pointer(pointer).and_then(Value::as_str);
     found.unwrap_or_default()
 }
 
-/// A whole number.
+/// The whole number at a JSON pointer.
 pub(crate) fn number(object: &Value, pointer: &str) -> Option<u64> {
     object.pointer(pointer).and_then(Value::as_u64)
 }
 
-/// The items of a list; none if there is no list.
-pub(crate) fn items<'a>(
-    object: &'a Value,
-    pointer: &str,
-) -> impl Iterator<Item = &'a Value> + use<'a> {
+/// The items of the list at a JSON pointer; no items if there is no list.
+pub fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     let found = object.pointer(pointer).and_then(Value::as_array);
     found.into_iter().flatten()
+}
+
+/// The name of an object; empty if it has no name.
+#[must_use]
+pub fn name(object: &Value) -> &str {
+    text(object, "/metadata/name")
+}
+
+/// The value of an object's label.
+#[must_use]
+pub fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object["metadata"]["labels"][key].as_str()
+}
+
+/// The value of an object's annotation.
+#[must_use]
+pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][key].as_str()
 }
 
 /// Status, reason and message of the condition of this type.

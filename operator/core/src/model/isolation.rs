@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 pub use self::network::{InvalidNetwork, Network};
-use crate::workload::GroupKind;
+use crate::{model::fields, workload::GroupKind};
 
 /// The `ServiceAccount` that the operator impersonates in a workload's namespace, and its
 /// `RoleBinding`. The account has no object, so Kubernetes issues no token for it.
@@ -134,7 +134,7 @@ pub fn check_namespaced(
             Err(Refusal::ReservedName)
         }
         (RBAC_GROUP, "RoleBinding", _) => {
-            let mut subjects = object["subjects"].as_array().into_iter().flatten();
+            let mut subjects = fields::items(object, "/subjects");
             subjects.try_for_each(|subject| check_subject(subject, namespace, is_guest))
         }
         _ => Ok(()),

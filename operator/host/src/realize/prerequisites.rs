@@ -9,6 +9,7 @@ use hanse_core::{
         DeviceZones, fit_database_fence, has_same_pull_secrets, is_mover, separates_pods,
         share_selinux_level,
     },
+    fields,
     source::{Classes, Prerequisite},
     workload::{GroupKind, Manifest, WorkloadSpec},
 };
@@ -80,7 +81,7 @@ impl PrerequisiteCheck {
 /// Whether a binding has a `ServiceAccount` of `namespace` as a subject. The host may have a
 /// binding of that name for its own release.
 fn binds_in(binding: &Value, namespace: &str) -> bool {
-    let mut subjects = binding["subjects"].as_array().into_iter().flatten();
+    let mut subjects = fields::items(binding, "/subjects");
     subjects.any(|subject| {
         subject["kind"] == "ServiceAccount" && subject["namespace"] == namespace
             || subject["name"] == format!("system:serviceaccounts:{namespace}")

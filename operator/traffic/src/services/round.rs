@@ -11,6 +11,7 @@ use std::{
 };
 
 use hanse_core::{
+    fields,
     gateway::{Addressing, Admitted, Forward, ListenPorts, Table, View},
     workload::GATEWAY_LABEL,
 };
@@ -336,7 +337,7 @@ impl<'a> Rounds<'a> {
             + DeserializeOwned,
     {
         let api = Api::<K>::namespaced(self.cluster.client.clone(), namespace);
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let name = fields::name(object);
         let mut applied = bounded(api.patch(name, &applying(), &Patch::Apply(object))).await?;
         applied.meta_mut().managed_fields = None;
         watched.put(applied);

@@ -6,6 +6,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::MAX_IMAGES;
+use crate::model::fields;
 
 /// An image, as a number made of its name: names are long, and a member has many. Two with the same
 /// number only mislead a preference.
@@ -42,7 +43,7 @@ pub(crate) fn is_host(part: &str) -> bool {
 /// The images that a Kubernetes `Node` has. It says so of at most 50, the largest first
 /// (`nodeStatusMaxImages` of the kubelet).
 pub(super) fn of_node(node: &Value) -> BTreeSet<ImageNumber> {
-    let images = node["status"]["images"].as_array().into_iter().flatten();
+    let images = fields::items(node, "/status/images");
     let names = images.filter_map(|image| image["names"].as_array());
     let names = names.flatten().filter_map(Value::as_str);
     names.map(image_number).collect()

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::pod_patch::POD_PATCH;
 use crate::{
-    model::fields::items,
+    model::fields::{self, items},
     workload::{Versions, is_fence, pod_pointers},
 };
 
@@ -32,7 +32,7 @@ pub fn leave_users_to_cluster(object: &mut Value, image: &str) {
         }
     }
     // In such a cluster, CloudNativePG names no user for its own containers.
-    let patch = object["metadata"]["annotations"][POD_PATCH].as_str();
+    let patch = fields::annotation(object, POD_PATCH);
     if let Some(mut operations) =
         patch.and_then(|text| serde_json::from_str::<Vec<Value>>(text).ok())
     {

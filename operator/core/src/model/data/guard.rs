@@ -243,7 +243,7 @@ pub fn waits_for_a_node(pods: &[Value]) -> bool {
         pod["metadata"]["labels"][DATA_LABEL].is_null() && !has_ended
     };
     let is_unschedulable = |pod: &Value| {
-        let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+        let mut conditions = items(pod, "/status/conditions");
         conditions.any(|condition| condition["reason"] == "Unschedulable")
     };
     let mut application = pods.iter().filter(is_application).peekable();

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     id::WorkloadKey,
     limits::NamespaceLimits,
-    model::fields::{items, text},
+    model::fields::{self, items, text},
     workload::GroupKind,
 };
 
@@ -137,7 +137,7 @@ impl DatabaseSetup {
 }
 
 fn annotation<'a>(cluster: &'a Value, name: &str) -> Option<&'a str> {
-    cluster["metadata"]["annotations"][name].as_str()
+    fields::annotation(cluster, name)
 }
 
 fn removal(cluster: &Value, workload: &WorkloadKey) -> Value {

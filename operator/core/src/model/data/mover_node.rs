@@ -10,7 +10,7 @@ use super::{
     driver::{DATA_LABEL, object_at},
     mover::{NODE, REQUIRED, claim_names},
 };
-use crate::model::fields::{items, text};
+use crate::model::fields::{self, items, text};
 
 /// The annotation of a mover's pod that has no requests, because its node is full.
 const SQUEEZED_ANNOTATION: &str = "hanse.dev/without-requests";
@@ -69,9 +69,7 @@ fn named_node(pod: &Value) -> Option<&str> {
 
 /// The node that a mover's pod, or its template, is meant for.
 fn tied_node(pod: &Value) -> Option<&str> {
-    pod["metadata"]["annotations"][NODE_ANNOTATION]
-        .as_str()
-        .or_else(|| named_node(pod))
+    fields::annotation(pod, NODE_ANNOTATION).or_else(|| named_node(pod))
 }
 
 /// The primary's mover `wanted` on the node of the pods that use its claims. `running` is its live

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::driver::object_at;
 use crate::{
     limits::NamespaceLimits,
+    model::fields,
     workload::{is_fence, stands_in_for},
 };
 
@@ -17,12 +18,8 @@ pub(crate) const POD_PATCH: &str = "cnpg.io/podPatch";
 const UNREADY_SECONDS: i64 = 300;
 
 fn operations(cluster: &Value) -> Vec<Value> {
-    serde_json::from_str(
-        cluster["metadata"]["annotations"][POD_PATCH]
-            .as_str()
-            .unwrap_or_default(),
-    )
-    .unwrap_or_default()
+    serde_json::from_str(fields::annotation(cluster, POD_PATCH).unwrap_or_default())
+        .unwrap_or_default()
 }
 
 /// Adds the fence after the author's own operations.

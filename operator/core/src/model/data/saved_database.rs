@@ -12,6 +12,7 @@ use super::{
 use crate::{
     capacity::thousandths,
     id::{Epoch, WorkloadKey},
+    model::fields,
 };
 
 /// The label with which `CloudNativePG` marks the pod and the claims of one instance.
@@ -67,7 +68,7 @@ impl<'a> SavedDatabase<'a> {
         let mut mounts = vec![json!({"name": "store", "mountPath": "/store"})];
         for (number, claim) in self.claims.iter().enumerate() {
             let volume = format!("claim-{number}");
-            let name = claim["metadata"]["name"].as_str().unwrap_or_default();
+            let name = fields::name(claim);
             volumes.push(json!({"name": volume, "persistentVolumeClaim": {"claimName": name, "readOnly": true}}));
             mounts.push(
                 json!({"name": volume, "mountPath": format!("/volumes/{name}"), "readOnly": true}),

@@ -61,7 +61,7 @@ impl<'a> Snapshot<'a> {
     }
 
     fn volume(&self, name: &str) -> &Value {
-        let mut volumes = self.template["volumes"].as_array().into_iter().flatten();
+        let mut volumes = items(self.template, "/volumes");
         let found = volumes.find(|volume| volume["name"] == name);
         found.unwrap_or(&Value::Null)
     }

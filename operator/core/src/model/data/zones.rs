@@ -9,7 +9,10 @@ use super::{
     driver::{object_at, prepend},
     mover::{PREFERRED, is_mover},
 };
-use crate::{capacity::Resources, model::fields::items};
+use crate::{
+    capacity::Resources,
+    model::fields::{self, items},
+};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 
@@ -20,7 +23,7 @@ pub struct DeviceZones(BTreeMap<String, BTreeSet<String>>);
 impl DeviceZones {
     /// Notes the devices of a Node.
     pub fn add(&mut self, node: &Value) {
-        let Some(zone) = node["metadata"]["labels"][ZONE].as_str() else {
+        let Some(zone) = fields::label(node, ZONE) else {
             return;
         };
         for device in Resources::of(&node["status"]["allocatable"]).devices() {

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{Health, assess, bounded, fields::with_current_conditions, kinds::OUTDATED, unsettled};
 use crate::{
     expression::{Expression, Subject},
+    model::fields,
     workload::{GroupKind, HealthRule, ManifestId},
 };
 
@@ -47,7 +48,7 @@ impl Rules {
     pub fn assess(&self, object: &Value) -> Health {
         let by_kind = assess(object);
         let group_kind = GroupKind::of(object);
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let name = fields::name(object);
         let is_custom = group_kind.is_custom();
         let id = ManifestId {
             group_kind,

@@ -6,6 +6,8 @@
 
 use serde_json::Value;
 
+use crate::model::fields;
+
 /// A change of this annotation ends the backoff of a controller. Its value is a time in
 /// milliseconds since 1970.
 pub const RELEASED_ANNOTATION: &str = "hanse.dev/released";
@@ -24,14 +26,14 @@ pub fn may_back_off(object: &Value) -> bool {
         return created < spec["replicas"].as_u64().unwrap_or(1)
             && (ready == created || spec["podManagementPolicy"] == "Parallel");
     }
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let mut conditions = fields::items(status, "/conditions");
     conditions.any(|it| it["type"] == "ReplicaFailure" && it["status"] == "True")
 }
 
 /// Whether the controller of a `ReplicaSet` or `StatefulSet` should try its pods again now.
 #[must_use]
 pub fn is_wake_due(set: &Value, now_ms: u64) -> bool {
-    let woken = set["metadata"]["annotations"][RELEASED_ANNOTATION].as_str();
+    let woken = fields::annotation(set, RELEASED_ANNOTATION);
     let woken_ms = woken.and_then(|time| time.parse().ok());
     may_back_off(set) && woken_ms.is_none_or(|time| now_ms.abs_diff(time) >= MIN_WAKE_INTERVAL_MS)
 }

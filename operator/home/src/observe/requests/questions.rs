@@ -7,6 +7,7 @@
 
 use hanse_core::{
     command::Attributes,
+    fields,
     grant::Grant,
     id::{MemberName, OwnerName, WorkloadKey},
     inquiry::{self, Answer},
@@ -404,7 +405,7 @@ fn put(
 }
 
 fn parsed<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
-    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let name = fields::name(object);
     T::deserialize(object).map_err(|error| {
         format!(
             "cannot parse {} '{name}': {error}",

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use hanse_core::{
     command::Scheduling,
+    fields,
     id::MemberName,
     slice::{Heard, MemberView, Slice},
     state::Lease,
@@ -179,10 +180,7 @@ fn with_spec(mut object: DynamicObject, input: &ProfileInput<'_>) -> DynamicObje
 /// The whole status. It has no `version`, because members do not report their Kubernetes version,
 /// and never an access provider.
 fn status(wanted: &Profile, stored: &DynamicObject, now: &Time) -> Value {
-    let before = stored.data["status"]["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let before = fields::items(&stored.data, "/status/conditions");
     let before = before.filter(|it| it["type"] == HEALTHY).cloned();
     let mut conditions: Vec<Condition> = before.flat_map(serde_json::from_value).take(1).collect();
     let (holds, reason, message) = wanted.health;

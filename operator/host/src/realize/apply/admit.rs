@@ -4,6 +4,7 @@
 use hanse_core::{
     command::Command,
     data::TEMPLATE_CLAIM_ANNOTATION,
+    fields,
     id::WorkloadKey,
     source::SHARED_ANNOTATION,
     workload::{Adopt, REFERENCE_ANNOTATION, SERVER_SET, ScalePath},
@@ -352,7 +353,7 @@ impl Round<'_> {
 /// A warning if the object that satisfies a reference in member `here` has other contents than the
 /// original. It names no key and no value.
 fn difference(id: &ObjectId, reference: &Value, found: &Value, here: &str) -> Option<String> {
-    let source = reference["metadata"]["annotations"][REFERENCE_ANNOTATION].as_str()?;
+    let source = fields::annotation(reference, REFERENCE_ANNOTATION)?;
     let differs = ["type", "data", "binaryData"]
         .into_iter()
         .any(|field| reference[field] != found[field]);

@@ -1,7 +1,7 @@
 //! Keeps a workload's author from using the operator's permissions on Secrets, `ServiceAccount`s
 //! and policies of others.
 
-use hanse_core::rights::is_adoptable_without_consent;
+use hanse_core::{fields, rights::is_adoptable_without_consent};
 use hanse_crds::names;
 use hanse_operator_member::cluster::CallError;
 use kube::{ResourceExt, api::DynamicObject};
@@ -67,8 +67,7 @@ impl Round<'_> {
 fn token_account(built: &BuiltObject) -> Option<ObjectId> {
     let is_token =
         built.id.is("", "Secret") && built.object["type"] == "kubernetes.io/service-account-token";
-    let name =
-        built.object["metadata"]["annotations"]["kubernetes.io/service-account.name"].as_str()?;
+    let name = fields::annotation(&built.object, "kubernetes.io/service-account.name")?;
     is_token.then(|| ObjectId {
         kind: "ServiceAccount".to_owned(),
         name: name.to_owned(),

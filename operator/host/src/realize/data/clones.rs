@@ -1,7 +1,10 @@
 //! Triggers a new clone of a follower's database, without deleting its `Cluster`. In a source, the
 //! `Cluster` belongs to another tool, and backups and generated Secrets belong to the `Cluster`.
 
-use hanse_core::data::{CLONED_ANNOTATION, DATABASE_LABEL, Role};
+use hanse_core::{
+    data::{CLONED_ANNOTATION, DATABASE_LABEL, Role},
+    fields,
+};
 use hanse_crds::names::WORKLOAD_LABEL;
 use hanse_operator_member::cluster::{CallError, bounded, merging};
 use kube::{
@@ -117,7 +120,7 @@ impl Copies<'_> {
 /// instance shows that.
 fn is_initialized(cluster: &Value) -> bool {
     let status = &cluster["status"];
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let mut conditions = fields::items(status, "/conditions");
     conditions.any(|condition| condition["type"] == "Initialized" && condition["status"] == "True")
         || status["latestGeneratedNode"].as_u64() > Some(0)
 }

@@ -8,6 +8,7 @@ use std::{
 use futures::{StreamExt as _, future::try_join_all, stream::FuturesUnordered};
 use hanse_core::{
     data::Sample,
+    fields,
     id::{Epoch, WorkloadKey},
 };
 use hanse_operator_member::environment::{PodAccess, http_builder};
@@ -232,7 +233,7 @@ impl Copies<'_> {
         let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
         pods.iter()
             .find_map(|pod| {
-                let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+                let mut conditions = fields::items(pod, "/status/conditions");
                 let is_ready =
                     conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
                 Some((address_of(pod)?, is_ready))

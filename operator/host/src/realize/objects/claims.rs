@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use hanse_core::{fields, id::WorkloadKey, workload::GroupKind};
 use hanse_crds::names;
 use hanse_operator_member::cluster::CallError;
 use kube::api::{DynamicObject, ListParams, ObjectMeta};
@@ -107,7 +107,7 @@ pub(crate) async fn erase(objects: &Objects, key: &WorkloadKey) -> Result<(), Ca
 }
 
 pub(crate) fn mounts(pod: &Value, claim: &str) -> bool {
-    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    let mut volumes = fields::items(pod, "/spec/volumes");
     volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }
 

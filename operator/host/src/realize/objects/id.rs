@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use hanse_core::workload::{GroupKind, Manifest, ManifestId};
+use hanse_core::{
+    fields,
+    workload::{GroupKind, Manifest, ManifestId},
+};
 use serde::{Deserialize, Serialize};
 
 /// The identity of an object in this cluster. The API version is not part of the identity.
@@ -32,7 +35,7 @@ impl ObjectId {
     /// The id of a JSON object in `namespace`.
     pub(crate) fn of_object(namespace: &str, object: &serde_json::Value) -> Self {
         let GroupKind { group, kind } = GroupKind::of(object);
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let name = fields::name(object);
         Self::named(namespace, (&group, &kind), name)
     }
 

@@ -1,6 +1,7 @@
 //! Preserves the fields in which a manifest has a placeholder that another controller fills: CA
 //! bundles, empty keys of a Secret, pull secrets. Pure.
 
+use hanse_core::fields;
 use hanse_crds::names;
 use serde_json::{Value, json};
 
@@ -65,11 +66,7 @@ fn placeholders(id: &ObjectId, object: &Value) -> Vec<Placeholder> {
             at("/spec", "insecureSkipTLSVerify"),
         ],
         ("admissionregistration.k8s.io", _) => {
-            let webhooks = object["webhooks"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .enumerate();
+            let webhooks = fields::items(object, "/webhooks").enumerate();
             webhooks
                 .map(|(index, webhook)| Placeholder {
                     field: format!(
@@ -113,14 +110,14 @@ fn has_pull_secrets(id: &ObjectId, object: &Value) -> bool {
 /// annotation distinguishes them from names that were removed from the manifest.
 fn keep_pull_secrets(account: &mut Value, live: &Value) {
     let names_in = |account: &Value| -> Vec<String> {
-        let secrets = account["imagePullSecrets"].as_array().into_iter().flatten();
+        let secrets = fields::items(account, "/imagePullSecrets");
         secrets
             .filter_map(|entry| Some(entry["name"].as_str()?.to_owned()))
             .collect()
     };
     let own = names_in(account);
     let mut injected = names_in(live);
-    match live["metadata"]["annotations"][names::PULL_SECRETS_ANNOTATION].as_str() {
+    match fields::annotation(live, names::PULL_SECRETS_ANNOTATION) {
         Some(applied) => injected.retain(|name| applied.split(',').all(|own| own != name)),
         None if is_applied(live, "/f:imagePullSecrets") => injected.clear(),
         None => {}

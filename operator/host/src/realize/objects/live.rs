@@ -11,6 +11,7 @@ use std::{
 
 use futures::{StreamExt, pin_mut};
 use hanse_core::{
+    fields,
     health::{self, End},
     id::{Digest, WorkloadKey},
     workload::GroupKind,
@@ -295,8 +296,7 @@ impl Live {
             // A task that is being removed was forgotten on purpose.
             Some(_) if value["metadata"]["deletionTimestamp"].is_string() => None,
             Some(end) => {
-                let manifest =
-                    value["metadata"]["annotations"][names::MANIFEST_ANNOTATION].as_str();
+                let manifest = fields::annotation(value, names::MANIFEST_ANNOTATION);
                 // A task from an older operator gets its hash when it is applied again.
                 let manifest = manifest
                     .and_then(|hash| hash.parse().ok())

@@ -4,6 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use hanse_core::{
     data::DATA_LABEL,
+    fields,
     health::{self, Health},
     id::WorkloadKey,
     inspection::PodRow,
@@ -145,7 +146,8 @@ impl Run<'_> {
             .flat_map(RehearsalObjects::claims_of)
             .collect();
         for object in passive.into_iter().chain(&cast.secret) {
-            if object["kind"] != "PersistentVolumeClaim" || !copied.contains(&name_of(object)) {
+            if object["kind"] != "PersistentVolumeClaim" || !copied.contains(&fields::name(object))
+            {
                 self.apply(object).await?;
             }
         }
@@ -250,7 +252,7 @@ impl Run<'_> {
             self.apply(job).await?;
         }
         for job in &jobs {
-            if !self.await_job(name_of(job), "the restore").await {
+            if !self.await_job(fields::name(job), "the restore").await {
                 return Err(Verdict::Failed("the copy cannot be restored".to_owned()));
             }
         }
@@ -298,7 +300,7 @@ impl Run<'_> {
             };
             let address = pods.iter().filter(is_selected).find_map(address_of);
             let address =
-                address.ok_or_else(|| format!("the mover {} does not run", name_of(mover)))?;
+                address.ok_or_else(|| format!("the mover {} does not run", fields::name(mover)))?;
             let url = format!(
                 "http://{}/loan",
                 std::net::SocketAddr::new(address, MOVER_PORT)
@@ -307,7 +309,7 @@ impl Run<'_> {
                 .post(url)
                 .send()
                 .await
-                .map_err(|_| format!("the mover {} does not answer", name_of(mover)))?;
+                .map_err(|_| format!("the mover {} does not answer", fields::name(mover)))?;
             let answer = response.chunk().await.ok().flatten().unwrap_or_default();
             let answer = String::from_utf8_lossy(&answer);
             pins.push((
@@ -334,7 +336,7 @@ impl Run<'_> {
                 .read(&self.scene.namespace, ("batch", "Job"), name)
                 .await
                 .unwrap_or_default();
-            let mut conditions = job["status"]["conditions"].as_array().into_iter().flatten();
+            let mut conditions = fields::items(&job, "/status/conditions");
             let end = conditions.find(|it| {
                 it["status"] == "True" && (it["type"] == "Complete" || it["type"] == "Failed")
             });
@@ -358,16 +360,13 @@ impl Run<'_> {
             .unwrap_or_default();
         let own = pods
             .iter()
-            .filter(|pod| name_of(pod).starts_with(name))
+            .filter(|pod| fields::name(pod).starts_with(name))
             .map(|pod| (pod, PodRow::of(pod)));
         let Some((pod, row)) = own.min_by_key(|(_, row)| row.ready == row.containers) else {
             return self.wait_for(step.to_owned());
         };
         self.wait_for(format!("{step}: pod {} is {}", row.name, row.status));
-        let containers = pod["status"]["containerStatuses"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let containers = fields::items(pod, "/status/containerStatuses");
         let mut ends =
             containers.flat_map(|it| [&it["state"]["terminated"], &it["lastState"]["terminated"]]);
         let output = ends
@@ -419,8 +418,4 @@ impl Run<'_> {
             .map(drop)
             .map_err(|error| refused(format!("cannot create {id}: {error}")))
     }
-}
-
-fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
 }

@@ -3,6 +3,7 @@
 
 use hanse_core::{
     data::{DATABASE_LABEL, DatabaseSetup},
+    fields,
     id::WorkloadKey,
     source::Admission,
 };
@@ -10,7 +11,7 @@ use hanse_operator_member::cluster::CallError;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Sources, fences::name_of};
+use super::Sources;
 use crate::realize::{
     build::Built,
     objects::{id::ObjectId, inventory::Observed},
@@ -95,7 +96,7 @@ impl Sources<'_> {
         };
         Ok(WaitingFor(format!(
             "pod '{}' has no fence yet, and CloudNativePG restarts it; with `primaryUpdateStrategy: supervised`, promote another instance",
-            name_of(pod)
+            fields::name(pod)
         )))
     }
 

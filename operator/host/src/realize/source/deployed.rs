@@ -2,6 +2,7 @@
 //! apply them in that tool's name.
 
 use hanse_core::{
+    fields,
     source::SHARED_ANNOTATION,
     watermark::Watermark,
     workload::{Manifest, Source},
@@ -89,10 +90,7 @@ impl Sources<'_> {
                 .and_then(Value::as_array_mut)
             {
                 templates.retain(|template| {
-                    !hanse_core::data::is_added_by_driver(
-                        template["metadata"]["name"].as_str().unwrap_or_default(),
-                        key,
-                    )
+                    !hanse_core::data::is_added_by_driver(fields::name(template), key)
                 });
             }
             objects.push(Deployed {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hanse_core::{
     command::Command,
+    fields,
     id::{Epoch, Generation, WorkloadKey},
     source::Admission,
     workload::unstoppable_container,
@@ -177,7 +178,7 @@ impl Sources<'_> {
             WaitingFor(obstacle) => obstacle,
             Done => evict_next(holder, &pods, &unfenced).await?,
         };
-        let (count, name) = (unfenced.len(), name_of(first));
+        let (count, name) = (unfenced.len(), fields::name(first));
         Ok(WaitingFor(format!(
             "{count} of its pods have no fence yet, such as '{name}'; {step}"
         )))
@@ -206,7 +207,7 @@ impl Sources<'_> {
             Some(pod) if fails_to_start(pod) => Some(FenceTrial::Failed {
                 epoch: fencing.epoch,
                 generation: fencing.generation,
-                pod: name_of(pod).to_owned(),
+                pod: fields::name(pod).to_owned(),
             }),
             Some(_) => None,
             None => pods
@@ -221,7 +222,7 @@ impl Sources<'_> {
         Ok(match starting {
             Some(pod) => WaitingFor(format!(
                 "its pods get their fences, and the restart waits for pod '{}'",
-                name_of(pod)
+                fields::name(pod)
             )),
             None => Done,
         })
@@ -336,7 +337,7 @@ async fn evict_next(
             || !is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
     };
     if let Some(pod) = pods.iter().find(is_changing) {
-        return Ok(format!("the restart waits for pod '{}'", name_of(pod)));
+        return Ok(format!("the restart waits for pod '{}'", fields::name(pod)));
     }
     // An unready pod goes first, because it may use up the disruption budget of the others. A
     // `StatefulSet` also begins with its last pod.
@@ -351,7 +352,7 @@ async fn evict_next(
         "Hanse restarts no pod of a Job and no pod without a controller: let it end, or run {by_hand}"
     );
     for pod in candidates {
-        let name = name_of(pod);
+        let name = fields::name(pod);
         match holder
             .objects
             .change_pod(pod, PodAction::Evict, Actor::of(holder.cluster))
@@ -375,17 +376,13 @@ fn deletion_of(namespace: &str, pods: &[&Value]) -> String {
     let names: Vec<_> = pods
         .iter()
         .take(NAMED_PODS)
-        .map(|pod| name_of(pod))
+        .map(|pod| fields::name(pod))
         .collect();
     format!("`kubectl -n {namespace} delete pod {}`", names.join(" "))
 }
 
-pub(super) fn name_of(pod: &Value) -> &str {
-    pod["metadata"]["name"].as_str().unwrap_or_default()
-}
-
 fn is_ready(pod: &Value) -> bool {
-    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+    let mut conditions = fields::items(pod, "/status/conditions");
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
@@ -423,9 +420,6 @@ fn fails_to_start(pod: &Value) -> bool {
 
 /// Whether the pod has a controller that replaces it without losing work: any controller but a Job.
 pub(super) fn is_replaced(pod: &Value) -> bool {
-    let mut owners = pod["metadata"]["ownerReferences"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut owners = fields::items(pod, "/metadata/ownerReferences");
     owners.any(|owner| owner["controller"] == true && owner["kind"] != "Job")
 }

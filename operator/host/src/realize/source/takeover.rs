@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 use hanse_core::{
     command::Command,
     data::DatabaseSetup,
+    fields,
     id::{Epoch, WorkloadKey},
     level::Level,
     rollout::Steering,
@@ -28,7 +29,6 @@ use tokio::time::{sleep, timeout};
 use super::{
     Sources,
     deployed::{Deployed, version_of},
-    fences::name_of,
 };
 use crate::realize::{
     build::Built,
@@ -64,10 +64,7 @@ impl Handover {
 }
 
 fn claim_templates(object: &Value) -> Vec<&Value> {
-    let templates = object["spec"]["volumeClaimTemplates"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let templates = fields::items(object, "/spec/volumeClaimTemplates");
     templates
         .map(|template| &template["metadata"]["name"])
         .collect()
@@ -269,9 +266,9 @@ impl Sources<'_> {
         let Some(holder) = self.holder(key, observed).filter(|_| !templates.is_empty()) else {
             return Ok(());
         };
-        let prefix = format!("{}-", name_of(set));
+        let prefix = format!("{}-", fields::name(set));
         for pod in holder.pods().await? {
-            let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+            let volumes = fields::items(&pod, "/spec/volumes");
             let volumes: Vec<_> = volumes.map(|volume| &volume["name"]).collect();
             if pod["metadata"]["generateName"] == prefix
                 && pod["metadata"]["deletionTimestamp"].is_null()

@@ -7,13 +7,13 @@
 
 use std::time::Duration;
 
-use hanse_core::{id::WorkloadKey, source::Admission};
+use hanse_core::{fields, id::WorkloadKey, source::Admission};
 use hanse_operator_member::cluster::{CallError, applying};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Sources, fences::name_of};
+use super::Sources;
 use crate::realize::{
     objects::{Actor, PodAction, Write, hold::HoldClient, id::ObjectId},
     step::{
@@ -38,10 +38,7 @@ const UNREACHED: &str = "the fence of a trial pod did not start or reached no op
 
 /// Whether the container after the fence has started.
 fn has_passed(pod: &Value) -> bool {
-    let mut containers = pod["status"]["containerStatuses"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut containers = fields::items(pod, "/status/containerStatuses");
     Admission::has_fence(pod)
         && containers.any(|it| {
             it["name"] == "trial"
@@ -98,7 +95,9 @@ impl Sources<'_> {
         }
         let (trials, mut is_waiting) = (self.trial_pods(key, holder.namespace).await?, false);
         for pod in wanted {
-            let trial = trials.iter().find(|trial| name_of(trial) == name_of(pod));
+            let trial = trials
+                .iter()
+                .find(|trial| fields::name(trial) == fields::name(pod));
             if let Some((trial, cause)) = trial.zip(trial.and_then(rejection)) {
                 if age_in_seconds(trial, now) > ASK_NODE_AGAIN.as_secs().cast_signed() {
                     self.end_trial(key, holder.namespace).await?;

@@ -9,6 +9,7 @@ use std::{
 
 use futures::future::join_all;
 use hanse_core::{
+    fields,
     id::WorkloadKey,
     traffic::{CHALLENGES_ANNOTATION, Challenges, StoredChallenges, external_addresses, published},
     workload::Route,
@@ -195,7 +196,7 @@ impl Workloads {
         });
         let pending = stores.into_iter().flatten().filter_map(|(name, store)| {
             let object = live.get(&store)?;
-            let annotation = object["metadata"]["annotations"][CHALLENGES_ANNOTATION].as_str();
+            let annotation = fields::annotation(&object, CHALLENGES_ANNOTATION);
             let values = StoredChallenges::parse(annotation, now_ms).values(&name);
             (!values.is_empty()).then_some((name, values))
         });
@@ -317,7 +318,7 @@ impl TrafficTarget {
     /// administrator.
     fn parents(&self, live: &Live) -> Vec<ObjectId> {
         let route = live.get(&self.object).unwrap_or_default();
-        let rows = route["status"]["parents"].as_array().into_iter().flatten();
+        let rows = fields::items(&route, "/status/parents");
         let accepted = rows.filter(|row| is_true(row, "Accepted"));
         let gateway = |row: &Value| {
             let parent = &row["parentRef"];
@@ -334,7 +335,7 @@ impl TrafficTarget {
 }
 
 fn is_true(status: &Value, condition: &str) -> bool {
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let mut conditions = fields::items(status, "/conditions");
     conditions.any(|found| found["type"] == condition && found["status"] == "True")
 }
 

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use crate::{
-    model::fields::{items, text},
+    model::fields::{self, items, text},
     workload::{Manifest, WorkloadSpec, pod_pointers},
 };
 
@@ -32,7 +32,7 @@ impl<'a> Profile<'a> {
 
     fn in_annotation(pod: &'a Value, container: &str) -> Option<Self> {
         let annotation = format!("{PROFILE_ANNOTATION}{container}");
-        let profile = pod["metadata"]["annotations"][annotation].as_str()?;
+        let profile = fields::annotation(pod, &annotation)?;
         Some(match profile.strip_prefix("localhost/") {
             Some(name) => Self::Localhost(name),
             None if profile == "unconfined" => Self::Unconfined,
