@@ -419,3 +419,14 @@ fn the_recipes_name_files_that_exist() {
     missing.retain(|it| it.contains('/') && !it.contains(' ') && !root.join(it).exists());
     assert_eq!(missing, Vec::<&str>::new());
 }
+
+#[test]
+fn the_table_of_features_names_files_that_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let page = fs::read_to_string(root.join("../docs/development/architecture.md")).unwrap();
+    let (_, rest) = page.split_once("| feature | rules |").unwrap();
+    let (table, _) = rest.split_once("\n\n").unwrap();
+    let mut missing: Vec<_> = table.split('`').skip(1).step_by(2).collect();
+    missing.retain(|it| !root.join(it).exists());
+    assert_eq!(missing, Vec::<&str>::new());
+}
