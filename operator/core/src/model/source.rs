@@ -5,6 +5,7 @@
 mod admission;
 mod backoff;
 mod claims;
+mod discarded;
 pub mod helm;
 mod hold;
 mod left_behind;
@@ -27,6 +28,7 @@ pub use self::{
 #[doc(hidden)]
 pub use self::{
     claims::{KnownClaims, LiveClaim},
+    discarded::{discard_values, has_discarded_values},
     hold::FENCES_LABEL,
     owners::{INDIRECT_KINDS, Owners},
 };

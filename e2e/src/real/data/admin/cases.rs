@@ -175,6 +175,27 @@ pub async fn deletion_after_a_new_install() -> Result<Report> {
     admin.end().await
 }
 
+/// A restore overwrites the password of a new install, and a later `helm rollback` brings that
+/// password back. The application has to keep the password of its data.
+pub async fn rollback_to_a_new_install() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    for (name, shape) in [("own", OWN), ("guest", GUEST)] {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
+    let round = admin.work(async |release, fleet| {
+        release.take_turn(fleet, &[Step::Install]).await?;
+        release.take_turn(fleet, &[Step::Reinstall]).await?;
+        // A held source denies Helm.
+        release.move_to_source(fleet).await?;
+        for step in [Step::Upgrade, Step::Rollback, Step::Promote] {
+            release.take_turn(fleet, &[step]).await?;
+        }
+        Ok(())
+    });
+    Box::pin(round).await?;
+    admin.end().await
+}
+
 /// Two releases get no fences: a disruption budget forbids one restart, and the other pods reach no
 /// operator. Both run on in their source alone, also without operators, and can leave.
 pub async fn missing_fences() -> Result<Report> {

@@ -538,7 +538,7 @@ impl Release {
         Ok(self.primary(fleet).await? != self.source)
     }
 
-    async fn move_to_source(&mut self, fleet: &RealFleet) -> Result<()> {
+    pub(super) async fn move_to_source(&mut self, fleet: &RealFleet) -> Result<()> {
         if self.shape.has_data() && self.primary(fleet).await? != self.source {
             let promote = format!(
                 "kubectl hanse promote {0}/{0} {1} --yes",

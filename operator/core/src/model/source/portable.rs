@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::RELEASED_ANNOTATION;
+use super::{RELEASED_ANNOTATION, discarded::DISCARDED_ANNOTATION};
 use crate::{
     data::make_portable,
     exported::{leave_out, remove_empty},
@@ -66,6 +66,7 @@ pub(super) fn manifest_of(live: &Value) -> Value {
             .and_then(Value::as_object_mut)
         {
             annotations.remove(RELEASED_ANNOTATION);
+            annotations.remove(DISCARDED_ANNOTATION);
             annotations.retain(|name, _| {
                 STATUS_ANNOTATIONS
                     .iter()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{
-    REQUIRES_ANNOTATION,
+    REQUIRES_ANNOTATION, has_discarded_values,
     makers::{MADE_SECRETS_ANNOTATION, POD_MAKERS_ANNOTATION, PodMaker},
     portable::manifest_of,
 };
@@ -72,6 +72,9 @@ pub struct Selection {
     default_pull_secrets: Vec<Value>,
 }
 
+/// The suffix of the UID of a Secret that has the values that a restore has overwritten.
+const DISCARDED_SUFFIX: &str = "+discarded";
+
 /// A selection as a workload has it.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -81,7 +84,8 @@ pub struct Capture {
     /// The Secrets. The workload's object only names them, because more people may read a workload
     /// than a Secret.
     pub secrets: Vec<Value>,
-    /// The UID of each Secret, by its name.
+    /// The UID of each Secret, by its name. The UID has a suffix while the Secret has the values
+    /// that a restore has overwritten.
     pub secret_uids: BTreeMap<String, String>,
 }
 
@@ -106,13 +110,16 @@ impl Capture {
     }
 
     /// The first Secret that was deleted and created again since the capture with the `earlier`
-    /// UIDs. A chart that is installed again generates new passwords, which do not open the copied
-    /// data.
+    /// UIDs, or that has returned to the values that a restore has overwritten. A chart that is
+    /// installed again generates new passwords, which do not open the copied data.
     #[must_use]
     pub fn recreated_secret(&self, earlier: &BTreeMap<String, String>) -> Option<&str> {
+        let is_same = |known: &str, uid: &str| {
+            known == uid || known.strip_suffix(DISCARDED_SUFFIX) == Some(uid)
+        };
         let mut secrets = self.secret_uids.iter();
-        let (name, _) =
-            secrets.find(|(name, uid)| earlier.get(*name).is_some_and(|known| known != *uid))?;
+        let (name, _) = secrets
+            .find(|(name, uid)| earlier.get(*name).is_some_and(|known| !is_same(known, uid)))?;
         Some(name)
     }
 
@@ -556,10 +563,11 @@ impl Selection {
             .iter()
             .filter(|object| object["kind"] == "Secret");
         let secret_uids = live_secrets.filter_map(|secret| {
-            Some((
-                id_of(secret).name,
-                secret["metadata"]["uid"].as_str()?.to_owned(),
-            ))
+            let mut uid = secret["metadata"]["uid"].as_str()?.to_owned();
+            if has_discarded_values(secret) {
+                uid.push_str(DISCARDED_SUFFIX);
+            }
+            Some((id_of(secret).name, uid))
         });
         Capture {
             manifests,

@@ -101,6 +101,36 @@ fn a_secret_with_another_uid_is_recreated_and_a_new_secret_is_not() {
 }
 
 #[test]
+fn a_secret_that_returns_to_the_values_that_a_restore_has_overwritten_counts_as_recreated() {
+    let secret = |password: &str| {
+        let mut secret = live("v1", "Secret", "login", &Value::Null);
+        secret["data"] = json!({"password": password});
+        secret
+    };
+    let after_the_restore = |password: &str| {
+        let mut live = secret(password);
+        json_patch::merge(&mut live, &discard_values(&secret("installed")));
+        let mut selection = Selection::default();
+        selection.add(live);
+        selection.capture(true).unwrap()
+    };
+    let restored = after_the_restore("restored");
+    let rolled_back = after_the_restore("installed");
+    let rotated = after_the_restore("rotated");
+    let annotations = &restored.secrets[0]["metadata"]["annotations"];
+    assert_eq!(annotations["hanse.dev/discarded-values"], Value::Null);
+    assert_eq!(
+        rolled_back.recreated_secret(&restored.secret_uids),
+        Some("login")
+    );
+    assert_eq!(rotated.recreated_secret(&restored.secret_uids), None);
+    // The owner has accepted the values of the rollback.
+    let accepted = &rolled_back.secret_uids;
+    assert_eq!(rolled_back.recreated_secret(accepted), None);
+    assert_eq!(rotated.recreated_secret(accepted), None);
+}
+
+#[test]
 fn a_whole_capture_has_the_replicas_the_grown_claims_and_the_prerequisites() {
     let size = |storage: &str| json!({"resources": {"requests": {"storage": storage}}, "storageClassName": "fast"});
     let set = json!({"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": size("1Gi")}]});

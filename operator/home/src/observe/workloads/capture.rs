@@ -345,8 +345,8 @@ impl Observer<'_> {
             if !capture.keeps_values(name, &stored) {
                 let (namespace, workload) = key;
                 return Err(Obstacle::new(&format!(
-                    "Secret '{name}' was created anew with other values, and the copied data may need the former values, which the other \
-                     hosts still have: get them back with {}, or accept the new values in the source with \
+                    "Secret '{name}' was created anew with other values, or has returned to such values. The copied data may need the \
+                     former values, which the other hosts still have: get them back with {}, or accept the new values in the source with \
                      `kubectl -n {namespace} annotate fwl {workload} {accept}`",
                     restore_command(object)
                 )));

@@ -1,15 +1,15 @@
 //! Recreates the missing objects of a source from the last capture, once its owner asks for that.
 //!
 //! An object that exists is written only if it has replaced the captured object or is older than
-//! the captured object. So a restore undoes no upgrade. Without a watermark, a Secret with other
-//! values counts as replaced.
+//! the captured object. So a restore undoes no upgrade. A Secret with other values also counts as
+//! replaced if there is no watermark, or if an earlier restore has overwritten these values.
 
 use hanse_core::{
     command::Command,
     id::{Epoch, WorkloadKey},
     isolation,
     rollout::Steering,
-    source::SHARED_ANNOTATION,
+    source::{SHARED_ANNOTATION, discard_values, has_discarded_values},
     watermark::Watermark,
     workload::Source,
 };
@@ -112,7 +112,11 @@ impl Sources<'_> {
                 Some(found) if !may_overwrite(key, restore, deployed, &found) => {}
                 Some(_) | None if !self.is_confined(key, deployed).await? => {}
                 found => {
-                    has_other_secrets |= found.is_some_and(|it| has_other_values(deployed, &it));
+                    if let Some(secret) = found.filter(|it| has_other_values(deployed, it)) {
+                        has_other_secrets = true;
+                        let patch = discard_values(&json!(secret));
+                        stores.objects.merge(id, &deployed.version, &patch).await?;
+                    }
                     self.deploy(&restore.source, deployed).await?;
                     written.push(deployed);
                 }
@@ -170,8 +174,9 @@ fn may_overwrite(
 ) -> bool {
     let of_workload = found.labels().get(names::WORKLOAD_LABEL);
     // Without a watermark, only the values of a Secret show that a new install has replaced it.
-    let is_outdated = restore.replaces(&deployed.id.kind, found)
-        || restore.watermark.is_none() && has_other_values(deployed, found);
+    let is_replaced_secret = has_other_values(deployed, found)
+        && (restore.watermark.is_none() || has_discarded_values(&json!(found)));
+    let is_outdated = is_replaced_secret || restore.replaces(&deployed.id.kind, found);
     is_outdated
         && deployed.id.kind != CLAIM
         && !deployed.is_shared
