@@ -181,7 +181,7 @@ fn quorum_of(metrics: &RaftMetrics<TypeConfig>, silent: BTreeSet<NodeId>) -> Quo
     Quorum {
         voters: membership.voter_ids().map(NodeId).collect(),
         learners: membership
-            .learner_ids()
+            .non_write_voter_ids()
             .map(|node| (NodeId(node), has_caught_up(node)))
             .collect(),
         given_up: [].into(),

@@ -35,8 +35,8 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tonic::{Request, Response, Status, transport::Channel};
@@ -56,7 +56,7 @@ mod pipeline;
 mod poll;
 
 /// The stream of results that the engine gets for its append requests.
-type Outcomes<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Outcomes<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// The size limit of a message between voters. The log store reads at most 4 MiB of entries for one
 /// message, or a single larger entry. An entry may hold a command of 1 MiB, or twice that if every
@@ -277,24 +277,25 @@ impl Line {
         &self,
         sent: &Sent,
         answer: AppendResponse,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
+    ) -> Result<AppendResult<TypeConfig>, WireError> {
         let (term, tag) = (sent.term, answer.receipt);
         let answer = wire::read_append_response(answer, sent.previous, sent.last)?;
         match &answer {
-            AppendEntriesResponse::Success => {
-                if let Some(entry) = sent.last {
+            Ok(stored) => {
+                // A receipt is for the whole message.
+                if let Some(entry) = sent.last.filter(|_| *stored == sent.last) {
                     self.network
                         .acknowledged
                         .note(self.to, Receipt { term, entry, tag });
                 }
             }
-            AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {}
-            AppendEntriesResponse::HigherVote(vote) => {
+            Err(AppendError::Conflict { .. }) => {}
+            Err(AppendError::HigherVote(vote)) => {
                 let vote = self.tamed(*vote, sent.term)?;
                 // The engine asserts that the vote is really higher.
                 let is_higher = vote > Vote::new_committed(sent.term, self.network.from.0);
                 return if is_higher && self.is_heeded() {
-                    Ok(AppendEntriesResponse::HigherVote(vote))
+                    Ok(Err(AppendError::HigherVote(vote)))
                 } else {
                     Err(WireError::OutOfRange("higher vote"))
                 };
@@ -330,7 +331,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client()?;
         let sent = Sent::now(&rpc, &option);
         let call = client.append(self.append_request(&rpc));
@@ -423,7 +424,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
                 entries: Vec::new(),
                 leader_commit: None,
             };
-            if let AppendEntriesResponse::HigherVote(higher) = self
+            if let Err(AppendError::HigherVote(higher)) = self
                 .append_entries(probe, RPCOption::new(ANSWERS_WITHIN))
                 .await?
             {

@@ -21,7 +21,7 @@ use hanse_operator_member::{
         snapshot_part::Part,
     },
 };
-use openraft::{RaftState, async_runtime::WatchReceiver as _, raft::AppendEntriesResponse};
+use openraft::{RaftState, async_runtime::WatchReceiver as _, raft::AppendError};
 use tokio::sync::watch;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
@@ -191,24 +191,24 @@ impl RaftService {
         }
         let last = rpc.entries.last().map(|it| it.log_id).or(rpc.prev_log_id);
         let response = self.raft.append_entries(rpc).await.map_err(stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.elections.heard(term);
             self.slow_leader.follow(vote);
         }
         let mut answer = wire::write_append_response(&response);
-        if let (AppendEntriesResponse::Success, Some(last)) = (response, last) {
+        if let (Ok(_), Some(last)) = (response, last) {
             answer.receipt = self.notary.receipts.issue(term, last);
         }
         Ok(answer)
     }
 
-    /// Whether the candidate that asks for `vote` may be elected although this voter still hears
-    /// its leader.
-    async fn is_open_to(&self, vote: &Vote) -> Result<bool, Status> {
+    /// Returns this voter's own vote if the candidate that asks for `vote` may be elected although
+    /// this voter still hears its leader. The engine then ignores the lease of that leader.
+    async fn waived_lease(&self, vote: &Vote) -> Result<Option<Vote>, Status> {
         let own = self.own_vote().await?;
         match self.slow_leader.stance(&own, vote.leader_id.node_id) {
             Stance::Opposed => Err(Status::unavailable("this voter supports another candidate")),
-            stance => Ok(stance == Stance::Open),
+            stance => Ok((stance == Stance::Open).then_some(own)),
         }
     }
 
@@ -353,7 +353,7 @@ impl RaftApi for RaftService {
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let mut rpc = wire::read_vote_request(&message)?;
         let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
-        rpc.leadership_transfer = self.is_open_to(&rpc.vote).await?;
+        rpc.leadership_transfer_from = self.waived_lease(&rpc.vote).await?;
         let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
         // While the request waited for the engine, this voter may have adopted the candidate's term
         // as a challenged leader. The engine then grants the vote, so the answer is withheld.
@@ -406,7 +406,9 @@ impl RaftApi for RaftService {
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_vote_request(&message)?;
         self.check_candidate(&rpc.vote, &message.mandate).await?;
-        let (is_open, asked, log) = (self.is_open_to(&rpc.vote).await?, rpc.vote, rpc.last_log_id);
+        let is_open = self.waived_lease(&rpc.vote).await?.is_some();
+        let asked = rpc.vote;
+        let log = rpc.last_log_id;
         let mut response = self.raft.pre_vote(rpc).await.map_err(stopped)?;
         let own = response.vote.leader_id;
         if is_open && asked.leader_id.term > own.term && log >= response.last_log_id {

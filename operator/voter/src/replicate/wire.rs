@@ -11,7 +11,7 @@ use hanse_operator_member::peer::proto::raft as proto;
 use openraft::{
     EntryPayload,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
         VoteRequest, VoteResponse,
     },
 };
@@ -245,19 +245,14 @@ pub(super) fn read_append(
     })
 }
 
-pub(super) fn write_append_response(
-    response: &AppendEntriesResponse<TypeConfig>,
-) -> proto::AppendResponse {
+/// The engine stores all entries of a request or no entry, so this never writes a partial success.
+/// The wire has no field for the hint of a conflict, so a leader finds the match by binary search.
+pub(super) fn write_append_response(result: &AppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result as Answer;
-    let result = match response {
-        AppendEntriesResponse::Success => Answer::Success(true),
-        AppendEntriesResponse::PartialSuccess(matching) => {
-            Answer::PartialSuccess(proto::PartialSuccess {
-                matching: matching.as_ref().map(write_log_id),
-            })
-        }
-        AppendEntriesResponse::Conflict => Answer::Conflict(true),
-        AppendEntriesResponse::HigherVote(vote) => Answer::HigherVote(write_vote(vote)),
+    let result = match result {
+        Ok(_) => Answer::Success(true),
+        Err(AppendError::Conflict { .. }) => Answer::Conflict(true),
+        Err(AppendError::HigherVote(vote)) => Answer::HigherVote(write_vote(vote)),
     };
     proto::AppendResponse {
         receipt: 0,
@@ -271,21 +266,22 @@ pub(super) fn read_append_response(
     response: proto::AppendResponse,
     previous: Option<LogId>,
     last: Option<LogId>,
-) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
+) -> Result<AppendResult<TypeConfig>, WireError> {
     use proto::append_response::Result as Answer;
     match response.result.ok_or(WireError::Missing("result"))? {
-        Answer::Success(_) => Ok(AppendEntriesResponse::Success),
-        Answer::Conflict(_) if previous.is_none() => {
-            Err(WireError::OutOfRange("conflict before the first entry"))
+        Answer::Success(_) => Ok(Ok(last)),
+        Answer::Conflict(_) => {
+            let log_id =
+                previous.ok_or(WireError::OutOfRange("conflict before the first entry"))?;
+            Ok(Err(AppendError::Conflict { log_id, hint: None }))
         }
-        Answer::Conflict(_) => Ok(AppendEntriesResponse::Conflict),
-        Answer::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(read_vote(Some(vote))?)),
+        Answer::HigherVote(vote) => Ok(Err(AppendError::HigherVote(read_vote(Some(vote))?))),
         Answer::PartialSuccess(partial) => {
             let matching = read_log_id_option(partial.matching)?;
             if matching < previous || matching > last {
                 return Err(WireError::OutOfRange("partial success"));
             }
-            Ok(AppendEntriesResponse::PartialSuccess(matching))
+            Ok(Ok(matching))
         }
     }
 }
@@ -298,7 +294,7 @@ pub(super) fn write_vote_request(
         target: Some(target),
         vote: Some(write_vote(&request.vote)),
         last_log: request.last_log_id.as_ref().map(write_log_id),
-        leader_transfer: request.leadership_transfer,
+        leader_transfer: request.leadership_transfer_from.is_some(),
         mandate: Vec::new(),
     }
 }
@@ -309,7 +305,8 @@ pub(super) fn read_vote_request(
     Ok(VoteRequest {
         vote: read_vote(request.vote)?,
         last_log_id: read_log_id_option(request.last_log)?,
-        leadership_transfer: request.leader_transfer,
+        // The receiver decides whether its leader's lease still holds, whatever the candidate says.
+        leadership_transfer_from: None,
     })
 }
 

@@ -34,7 +34,7 @@ fn membership() -> Membership {
     Membership::new(configurations, std::collections::BTreeMap::from(nodes)).unwrap()
 }
 
-fn entry(payload: EntryPayload<Write, u64, VoterNode>) -> Entry {
+fn entry(payload: EntryPayload<Write, Membership>) -> Entry {
     Entry {
         log_id: log_id(),
         payload,

@@ -17,7 +17,7 @@ use openraft::{
     RPCTypes,
     errors::{RPCError, Unreachable},
     network::RPCOption,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use tokio::{
     sync::mpsc,
@@ -38,7 +38,7 @@ const MOST_SENT: usize = 16;
 const ENTRIES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The result that the engine gets for one message.
-type Outcome = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Outcome = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// A message that was sent.
 pub(super) struct Sent {
@@ -156,16 +156,13 @@ where
     fn read(
         &mut self,
         answer: Result<Option<AppendResponse>, Status>,
-    ) -> Result<(StreamAppendResult<TypeConfig>, bool), RPCError<TypeConfig>> {
+    ) -> Result<(AppendResult<TypeConfig>, bool), RPCError<TypeConfig>> {
         let answer = answer.map_err(|status| Unreachable::new(&status))?;
         let ended = || Unreachable::from_string("the voter has ended the stream");
         let (answer, sent) = answer.zip(self.sent.pop_front()).ok_or_else(ended)?;
         let answer = self.line.answered(&sent, answer)?;
-        let has_all = match &answer {
-            AppendEntriesResponse::PartialSuccess(entry) => *entry == sent.last,
-            _ => true,
-        };
-        Ok((answer.into_stream_result(sent.previous, sent.last), has_all))
+        let has_all = answer == Ok(sent.last);
+        Ok((answer, has_all))
     }
 }
 
