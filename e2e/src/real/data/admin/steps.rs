@@ -511,7 +511,12 @@ impl Release {
     /// lead back to the former release.
     async fn reinstall(&mut self, fleet: &RealFleet) -> Result<()> {
         let copy = self.rely_on_copy(fleet).await?;
-        let uninstall = format!("helm uninstall {} -n NS --wait --timeout=1m", self.name);
+        // The default wait of Helm 4 takes an object that it has not seen yet for deleted, and may
+        // end while a claim is still terminating.
+        let uninstall = format!(
+            "helm uninstall {} -n NS --wait=legacy --timeout=1m",
+            self.name
+        );
         self.run_on_both(fleet, &uninstall).await?;
         self.run_on_both(fleet, &self.helm_upgrade(self.values()))
             .await?;
