@@ -1,4 +1,4 @@
-//! Conditions: what every status of this group has in common.
+//! The conditions, which every status of this API group has.
 //!
 //! The shape is that of `metav1.Condition`. It is a type of its own because the schema derived from
 //! the original has lost its limits: here the API server refuses a status other than `True`,

@@ -1,4 +1,5 @@
-//! What users of Hanse write and read: the Kubernetes API of group `hanse.dev`, version `v1alpha1`.
+//! The objects that users of Hanse write and read: the Kubernetes API of group `hanse.dev`, version
+//! `v1alpha1`.
 //!
 //! | module | kind | scope | written by |
 //! |---|---|---|---|

@@ -1,5 +1,5 @@
-//! [`HostingPolicy`]: what the owner of a cluster lets other owners run there. It never leaves that
-//! cluster.
+//! [`HostingPolicy`]: the workloads that the owner of a cluster lets other owners run there. The
+//! policy never leaves that cluster.
 
 mod whole;
 

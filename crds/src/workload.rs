@@ -1,5 +1,5 @@
-//! [`FederatedWorkload`]: what to run, how many and where; and in its status where it runs, why,
-//! and what it would survive.
+//! [`FederatedWorkload`]: the objects to run, their replica counts and their placement rules. Its
+//! status has the hosts, the reasons for them, and the losses that the workload would survive.
 
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;

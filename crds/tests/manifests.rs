@@ -1,4 +1,4 @@
-//! The committed YAML is what the types say.
+//! The committed YAML equals the YAML that the types generate.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! What is read from and written to an API server.
+//! The JSON that the types read from an API server and write to it.
 
 #![allow(
     clippy::unwrap_used,

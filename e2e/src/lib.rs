@@ -1,5 +1,5 @@
-//! Black-box tests of Hanse: what a test needs to start real control planes and operators and to
-//! cause real faults.
+//! Black-box tests of Hanse: the code that a test needs to start real control planes and operators
+//! and to cause real faults.
 //!
 //! | module | what it is |
 //! |---|---|

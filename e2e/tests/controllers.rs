@@ -1,4 +1,4 @@
-//! What other controllers do to the objects of a workload: jobs end, autoscalers scale, a namespace
+//! Other controllers change the objects of a workload: jobs end, autoscalers scale, a namespace
 //! is deleted, a rollout takes its time. One fleet of three members of one owner; each story has a
 //! namespace of its own.
 

@@ -1,5 +1,5 @@
-//! Most voters are gone for good. Those who are left go on with the ledger of one of them, each by
-//! decision of its owner.
+//! Most voters are gone for good. The remaining members continue with the ledger of one of these
+//! members, each by decision of its owner.
 //!
 //! Another workload waits for lost members, and nothing of it moves.
 //!

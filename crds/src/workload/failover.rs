@@ -1,5 +1,5 @@
-//! `spec.failover`: when a part of a workload leaves a member, when it moves back, and who stops
-//! what must not run twice.
+//! `spec.failover`: the times after which a share of a workload leaves a member and moves back, and
+//! the fencing of pods that must not run twice.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

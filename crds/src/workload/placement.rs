@@ -1,4 +1,5 @@
-//! Where a `FederatedWorkload` may run, how many replicas of it, and what it must survive.
+//! The placement rules of a `FederatedWorkload`: its members, its replica count, and the losses
+//! that it must survive.
 
 use std::collections::BTreeSet;
 

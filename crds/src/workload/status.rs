@@ -1,4 +1,5 @@
-//! The status of a `FederatedWorkload`: where it runs, why, and what it would survive.
+//! The status of a `FederatedWorkload`: its hosts, the reasons for them, and the losses that it
+//! would survive.
 
 use std::collections::BTreeMap;
 

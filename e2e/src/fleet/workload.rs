@@ -1,8 +1,8 @@
 //! Workloads: how a test applies and changes them, and how it reads their status and the objects
 //! that run.
 //!
-//! Functions whose names start with `await` wait. Those that read do it once, so they can be used
-//! inside conditions.
+//! Functions whose names start with `await` wait. The other functions read once, so they can be
+//! used inside conditions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,5 @@
 //! The same with etcd, as Kubernetes runs it: its own write-ahead log with fsync, on the same disk,
-//! and mutual TLS for clients and for its voters. What is written is not signed, which Hanse does.
+//! and mutual TLS for clients and for its voters. Unlike Hanse, etcd does not sign its writes.
 
 use std::{path::Path, process::Stdio, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! A member that only holds its lease. It reads what it is told and forgets it, so that thousands
+//! A member that only holds its lease. It reads its slices and discards them, so that thousands
 //! fit in one process. When it attaches, it says that it has the list of members, as one does that
 //! attaches again, and so gets only the rows that are new.
 

@@ -1,4 +1,4 @@
-//! What the ledger costs, with whole operators on this machine: real sockets, real TLS, real fsync,
+//! Measures the ledger, with whole operators on this machine: real sockets, real TLS, real fsync,
 //! and no API servers.
 //!
 //! | case | what it measures |

@@ -1,5 +1,5 @@
-//! What a leader uses while many members do nothing but hold their leases. It runs in a process of
-//! its own.
+//! Measures a leader's resources while many members do nothing but hold their leases. It runs in a
+//! process of its own.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! What a leader does with what members say on their streams, and what they make of its answer.
+//! A leader's handling of the members' messages, and the members' handling of its answers.
 
 use std::{collections::BTreeMap, sync::Arc};
 

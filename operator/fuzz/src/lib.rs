@@ -1,5 +1,5 @@
-//! What the targets share: a federation to write into, and changes to JSON after which it is still
-//! JSON.
+//! The code that the targets share: a federation to write into, and changes to JSON after which it
+//! is still JSON.
 
 #![forbid(unsafe_code)]
 

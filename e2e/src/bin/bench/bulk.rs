@@ -1,4 +1,4 @@
-//! How long it takes until everything that a lost cluster ran runs elsewhere.
+//! Measures the time until all workloads of a lost cluster run in other clusters.
 //!
 //! Each workload is one `ConfigMap` in one of three clusters, which therefore run a third each. One
 //! whose operator does not lead is killed with all its processes. The times count from just before,

@@ -1,4 +1,4 @@
-//! How long a failover takes, with default timings.
+//! Measures the time of a failover, with default timings.
 //!
 //! Three clusters, each of its own provider, run one replica each. One is killed with all its
 //! processes, or cut off; when the others run its replica, it comes back, and the next run begins

@@ -1,4 +1,4 @@
-//! What the ledger costs, beside etcd on the same disk: builds etcd and has the operator's own
+//! Measures the ledger beside etcd on the same disk: builds etcd and has the operator's own
 //! bench do it.
 
 use std::process::Stdio;

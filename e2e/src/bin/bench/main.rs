@@ -16,7 +16,7 @@
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
 //!
-//! [`path`] is what `propagate` and `scale` have in common, [`usage`] what a process uses.
+//! [`path`] has the code that `propagate` and `scale` share, and [`usage`] measures a process.
 
 mod admin;
 mod bulk;

@@ -1,4 +1,4 @@
-//! What a plan costs, on one core and without anything around it.
+//! Measures the time of a plan, on one core and without the rest of the operator.
 //!
 //! Members of twenty owners and ten providers host workloads of these owners: Deployments of two
 //! replicas, one in ten at the same time in the EU only. Each line is one case at one size:

@@ -1,4 +1,4 @@
-//! What one workload takes from its home to its host.
+//! Measures the time in which one workload gets from its home to its host.
 //!
 //! Workloads are applied one after the other in the home. For each it measures the time from the
 //! answer of the API server until a watch in the host returns the object. It also measures the mean

@@ -1,4 +1,5 @@
-//! What many workloads cost: the first of them, all of them, operators at rest, and one more.
+//! Measures the cost of many workloads: the first workload, all workloads, the idle operators, and
+//! one further workload.
 //!
 //! Each workload is a `ConfigMap` that another member hosts. First some are applied one after the
 //! other; then the rest, many at a time; and when all report that they are ready and the operators

@@ -1,4 +1,4 @@
-//! Whether anything moves though nothing fails.
+//! Checks that no workload moves while nothing fails.
 //!
 //! Three clusters run one workload. Between them every message is late by up to 200 ms and one in
 //! fifty is lost, and as many threads as the machine has processors do nothing but count. No member

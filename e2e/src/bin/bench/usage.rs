@@ -1,4 +1,4 @@
-//! What the processes of the operators use.
+//! Measures the resources that the operators' processes use.
 
 use std::{fs, time::Duration};
 

@@ -1,8 +1,8 @@
 //! A point-in-time copy, for which the application is paused (`data.consistency: Paused`).
 //!
-//! A first pass sends the files [at rest](crate::backup::at_rest). In the pause, the mover lists all
-//! entries and [captures](crate::primary::capture) the other files in its store. The second pass sends that
-//! list and these files. So the pause waits for no network.
+//! A first pass sends the files [at rest](crate::backup::at_rest). In the pause, the mover lists
+//! all entries and [captures](crate::primary::capture) the other files in its store. The second
+//! pass sends that list and these files. So the pause waits for no network.
 
 use std::{
     fs::File,
