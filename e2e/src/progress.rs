@@ -138,8 +138,8 @@ impl<'a> Display<'a> {
         let Steps {
             title, unit, total, ..
         } = self.steps;
-        // What earlier builds left in the compiler's cache is not compiled again, and for a while
-        // that may be all.
+        // Packages in the compiler's cache are not compiled again, so for a while the build may
+        // compile no package.
         let count = match (done, total) {
             (0, _) => format!("no {unit} so far"),
             (_, Some(total)) => format!("{done} of at most {total} {unit}"),

@@ -197,7 +197,7 @@ impl Charts {
                 is_right(shape, &found, version)
             })
             .await?;
-            // What a job has left may be gone soon, so its UID is noted as soon as the workload is
+            // A finished job may be deleted soon, so its UID is noted as soon as the workload is
             // ready.
             let found = self.found(fleet, shape).await?;
             let jobs = found

@@ -620,8 +620,8 @@ async fn builds_of_different_age_vote_only_at_a_level_that_they_know() {
             .await;
     }
 
-    // What is decided at this level is not for a build that knows less: its member goes on without
-    // a vote.
+    // A build of a lower level cannot apply the decisions of this level, so its member goes on
+    // without a vote.
     four = four.becomes(2).await;
     let name = &four.settings.name;
     for member in [&one, &four] {

@@ -1,5 +1,5 @@
-//! What the chart repeats from elsewhere is the same there. Whether it renders and installs is
-//! tried against real API servers by the end-to-end tests.
+//! The files and values that the chart repeats equal their originals. The end-to-end tests render
+//! and install the chart against real API servers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -269,7 +269,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// What the leader does when a member asks what the loss of a provider would mean. Counts
+    /// Simulates the loss of a provider, as the leader does for a member's question. Counts
     /// workloads, not rows.
     fn simulate(&self) -> Result<(Duration, usize)> {
         let lose = Change::Lose {

@@ -112,8 +112,8 @@ fn a_member_gets_no_more_than_quotas_leave_in_the_namespace_that_the_workload_ha
         federation.full(),
         "beta-2: it has no room: a pod asks for cpu 1, and the quota of its namespace 'acme--shop' leaves 0"
     );
-    // What was placed since the reports uses the quota up for the others there, and for nobody
-    // else.
+    // A placement since the last reports uses up the quota only for the other workloads of its
+    // namespace.
     federation.put_web("acme/shop/more", Mode::Single, 1);
     assert_eq!(federation.plan(), []);
     federation.put_web("acme/bank/more", Mode::Single, 1);

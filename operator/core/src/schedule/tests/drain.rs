@@ -301,9 +301,9 @@ fn a_drained_member_waits_for_everybody_who_runs_something_in_addition() {
 }
 
 proptest! {
-    /// Whoever is drained, silent or lost in whatever order: while anybody is there, those that
-    /// serve, the drained among them, never run less than what is asked for, and in the end nothing
-    /// is left where it can go.
+    /// Members are drained, silent or lost in any order. While any member is left, the serving
+    /// members, including the drained members, never run fewer replicas than requested. In the end,
+    /// a drained member keeps no replica that could move.
     #[test]
     fn a_drain_never_takes_a_replica_that_is_not_ready_elsewhere(
         replicas in 1_u32..20,

@@ -203,8 +203,8 @@ fn a_member_with_less_room_than_before_gets_what_fits() {
 }
 
 proptest! {
-    /// Whoever is lost, back or slow, and when: nothing that is ready goes but what is in addition,
-    /// and it ends.
+    /// Members are lost, return or are slow at any time. A failback removes a ready replica only if
+    /// that replica is surplus, and every failback ends.
     #[test]
     fn moving_back_takes_nothing_that_is_not_ready_there(
         replicas in 1_u32..9,

@@ -158,9 +158,9 @@ fn the_whole_federation_adds_no_more_replicas_than_its_budget() {
 }
 
 proptest! {
-    /// Whoever is silent, heard again, lost or back, in whatever order: after each step those that
-    /// are heard run as many as are asked for, once nobody is silent nothing is too much, and no
-    /// replica of a member that is heard is ever taken away because another one fell silent.
+    /// Members fall silent, are heard again, are lost or return in any order. After each step, the
+    /// heard members run as many replicas as requested. Once no member is silent, no replica is
+    /// surplus. A heard member never loses a replica because another member fell silent.
     #[test]
     fn those_that_are_heard_run_everything_and_silence_takes_nothing_away(
         replicas in 1_u32..20,

@@ -105,8 +105,8 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
     report.into()
 }
 
-/// What is left of a slice for a member that a change does not concern: without the height, and
-/// without news of other members.
+/// The slice without its height and without the news of other members. A change that does not
+/// concern the member leaves this part equal.
 fn quiet(slice: &Slice, name: &MemberName) -> Slice {
     let own = slice.members.get(name).cloned();
     let mut slice = slice.clone();
@@ -166,8 +166,7 @@ proptest! {
     }
 }
 
-/// What a member has once it was sent what its slice lacks of the newest. A revoked one is sent
-/// nothing.
+/// A member's slice after the update to the newest slice. A revoked member gets no update.
 fn follow(
     received: Option<&(Slice, u64)>,
     slices: &Slices,

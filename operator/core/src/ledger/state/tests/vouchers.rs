@@ -1,4 +1,4 @@
-//! Who speaks for an owner, as a host finds out: it receives slices and vouchers from a leader that
+//! A host finds the keys that sign for an owner, from the slices and vouchers of a leader that
 //! may lie.
 
 use super::*;
