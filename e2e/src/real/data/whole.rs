@@ -36,6 +36,10 @@ pub(super) const PODS: u32 = 6;
 /// The pods of Redis, with their leader first.
 const REDIS: [&str; 3] = ["redis-0", "redis-1", "redis-2"];
 
+/// The client for the leader of Redis.
+const REDIS_CLI: &str =
+    "redis-cli -h $(kubectl -n shop get service redis-leader -o jsonpath={.spec.clusterIP})";
+
 const NAMESPACE: &str = "kubectl create namespace shop; kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted";
 
 /// Selects the application's pods without the pods of its `CronJob`.
@@ -254,11 +258,17 @@ impl Drill {
             let volume = home.volume_of("shop", &format!("data-{pod}")).await?;
             take = format!("{take}; cp -r '{}' copy/{pod}", volume.display());
         }
-        let count = "redis-cli -h $(kubectl -n shop get service redis-leader -o jsonpath={.spec.clusterIP}) -r 1000 -i 0.02 incr counter >/dev/null";
+        // A replica without a connection could never be ahead of its leader.
+        let online = format!("[ $({REDIS_CLI} info replication | grep -c state=online) = 2 ]");
+        await_condition("both replicas follow their leader", SOON, async || {
+            self.shell(SOURCE, &online).await
+        })
+        .await?;
+        let count = format!("{REDIS_CLI} -r 1000 -i 0.02 incr counter >/dev/null");
         // A command of the shell has a timeout, so the writer consists of many commands.
         let write = async {
             loop {
-                self.shell(SOURCE, count).await?;
+                self.shell(SOURCE, &count).await?;
             }
         };
         let open_all = async {

@@ -3,9 +3,22 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: redis}
 data:
-  redis-0.conf: ""
-  redis-1.conf: replicaof redis-leader 6379
-  redis-2.conf: replicaof redis-leader 6379
+  redis-0.conf: |
+    dir /data
+    save ""
+    protected-mode no
+    appendonly yes
+    # With `everysec`, a leader on a slow disk sends a command to its replicas up to 2 s before it writes the command to its file.
+    appendfsync no
+    repl-diskless-sync-delay 0
+    # A replica that has called the address of an evicted leader tries again after this timeout.
+    repl-timeout 15
+  redis-1.conf: |
+    include /etc/redis/redis-0.conf
+    replicaof redis-leader 6379
+  redis-2.conf: |
+    include /etc/redis/redis-0.conf
+    replicaof redis-leader 6379
 ---
 apiVersion: v1
 kind: Service
@@ -54,7 +67,7 @@ spec:
       containers:
         - name: redis
           image: registry.example/redis:7
-          args: ["/etc/redis/$(POD).conf", --dir, /data, --appendonly, "yes", --save, "", --protected-mode, "no", --repl-diskless-sync-delay, "0"]
+          args: ["/etc/redis/$(POD).conf"]
           env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           readinessProbe: {tcpSocket: {port: 6379}, periodSeconds: 1, failureThreshold: 10}
