@@ -35,7 +35,7 @@ const HOME: &str = "bergen";
 const SINGLES: [&str; 3] = ["quick", "fenced", "plain"];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run pods` runs it"]
+#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run examples` runs it"]
 async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<()> {
     let outcomes = Box::pin(data::shop::run()).await?;
     for store in [data::FILES.name, data::ORDERS.name] {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use hanse_e2e::real::data::training::{self, Trainer};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and containerd: `.ci/run pods` runs it"]
+#[ignore = "needs root and containerd: `.ci/run examples` runs it"]
 async fn a_counter_resumes_after_a_power_loss_and_a_drain() -> Result<()> {
     resumes_in(Trainer::Counter, &["bergen", "riga", "lubeck"]).await
 }

@@ -42,7 +42,7 @@ pub(super) struct Arguments {
     minutes: u64,
     /// Take examples/shop and examples/blog through power losses, partitions, slow members, drains,
     /// bad edits, upgrades and the events of `harm`. Needs root, and the packages of
-    /// `.ci/run pods`.
+    /// `.ci/run applications`.
     #[arg(long, conflicts_with = "jitter")]
     faults: bool,
     /// The seed that chooses the faults.
