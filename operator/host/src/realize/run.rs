@@ -30,7 +30,7 @@ use super::{
     ledger::Ledger,
     metrics::RealizeMetrics,
     objects::{
-        Objects, autoscalers::Autoscalers, inventories::Inventories, live::Live,
+        Objects, autoscalers::Autoscalers, inventories::Inventories, live::ObjectCache,
         pod_lists::PodLists, waits::Waits,
     },
     prerequisites::Prerequisites,
@@ -75,7 +75,7 @@ pub fn run<'a>(
             authors: &Authors::new(membership.clone(), uplink.clone()),
             work_queue,
             objects,
-            live: &Live::new(cluster.client.clone(), work_queue.clone(), stop.clone()),
+            live: &ObjectCache::new(cluster.client.clone(), work_queue.clone(), stop.clone()),
             waits: &Waits::new(cluster.client.clone(), work_queue.clone(), stop.clone()),
             autoscalers: &Autoscalers::default(),
             pods: &PodLists::default(),

@@ -17,7 +17,7 @@ use super::{
     ledger::Ledger,
     objects::{
         Objects, autoscalers::Autoscalers, chart::KnownChart, id::ObjectId,
-        inventories::Inventories, limits::KnownLimits, live::Live, pod_lists::PodLists,
+        inventories::Inventories, limits::KnownLimits, live::ObjectCache, pod_lists::PodLists,
         waits::Waits,
     },
     state::Workloads,
@@ -33,7 +33,7 @@ pub(crate) struct Stores<'a> {
     /// The workloads that need a round.
     pub(crate) work_queue: &'a WorkQueue<WorkloadKey>,
     pub(crate) objects: &'a Objects,
-    pub(crate) live: &'a Live,
+    pub(crate) live: &'a ObjectCache,
     pub(crate) waits: &'a Waits,
     pub(crate) autoscalers: &'a Autoscalers,
     pub(crate) pods: &'a PodLists,

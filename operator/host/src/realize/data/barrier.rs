@@ -3,14 +3,19 @@
 use super::Copies;
 use crate::realize::{
     build::Built,
-    objects::live::Live,
+    objects::live::ObjectCache,
     state::copy::{CopyTarget, edit_delay},
 };
 
 impl Copies<'_> {
     /// Keeps the barrier of the former role in `built`, or makes the round remove it.
     /// `target.has_barrier` records whether the barrier was kept.
-    pub(crate) fn keep_barrier(&self, built: &mut Built<'_>, live: &Live, target: &mut CopyTarget) {
+    pub(crate) fn keep_barrier(
+        &self,
+        built: &mut Built<'_>,
+        live: &ObjectCache,
+        target: &mut CopyTarget,
+    ) {
         let workloads = self.stores.workloads;
         if target.probe.writable.is_none() {
             return;

@@ -17,7 +17,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{id::ObjectId, live::Live, owned::scaled_by};
+use super::{id::ObjectId, live::ObjectCache, owned::scaled_by};
 
 /// The debounce time for changes of autoscalers. Each autoscaler writes its status every few
 /// seconds.
@@ -58,7 +58,12 @@ impl Autoscalers {
 
     /// Queues a round for each workload whose objects gain or lose an autoscaler. Runs until the
     /// future is dropped.
-    pub(crate) async fn follow(&self, client: &Client, live: &Live, stop: &CancellationToken) {
+    pub(crate) async fn follow(
+        &self,
+        client: &Client,
+        live: &ObjectCache,
+        stop: &CancellationToken,
+    ) {
         self.needed.notified().await;
         let watched: Watched<HorizontalPodAutoscaler> = Watched::default();
         let mut changes = watched.version();

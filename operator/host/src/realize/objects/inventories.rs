@@ -15,7 +15,7 @@ use super::{
     Objects,
     id::ObjectId,
     inventory::{self, Inventory},
-    live::Live,
+    live::ObjectCache,
     marked,
 };
 
@@ -78,7 +78,11 @@ impl<'a> Inventories<'a> {
     }
 
     /// The objects that Hanse applied for a workload, from the watch cache.
-    pub(crate) fn live_objects(&self, key: &WorkloadKey, live: &Live) -> Vec<serde_json::Value> {
+    pub(crate) fn live_objects(
+        &self,
+        key: &WorkloadKey,
+        live: &ObjectCache,
+    ) -> Vec<serde_json::Value> {
         let ids = self.marked(key).into_iter();
         ids.filter(|(id, _)| live.is_of(id, key))
             .filter_map(|(id, _)| live.get(&id))
@@ -87,7 +91,7 @@ impl<'a> Inventories<'a> {
 
     /// Reads the inventories that earlier processes stored, and watches their objects. Retries
     /// until all are read.
-    pub(crate) async fn read_all(&self, live: &Live) {
+    pub(crate) async fn read_all(&self, live: &ObjectCache) {
         let mut failures = 0;
         loop {
             match inventory::list(self.cluster).await {

@@ -39,9 +39,9 @@ use super::{
     served_in_any_version,
 };
 
-/// Cheap to clone; all clones share one state.
+/// The live objects that carry Hanse's marks. Cheap to clone; all clones share one state.
 #[derive(Clone)]
-pub(crate) struct Live {
+pub(crate) struct ObjectCache {
     client: Client,
     work_queue: WorkQueue<WorkloadKey>,
     objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, State)>>>,
@@ -120,7 +120,7 @@ impl CachedObject {
     }
 }
 
-impl Live {
+impl ObjectCache {
     pub(crate) fn new(
         client: Client,
         work_queue: WorkQueue<WorkloadKey>,
@@ -381,7 +381,7 @@ mod tests {
     async fn a_late_answer_does_not_revive_a_deleted_object() {
         let unused = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
         let client = Client::try_from(unused).unwrap();
-        let live = Live::new(client, WorkQueue::new(), CancellationToken::new());
+        let live = ObjectCache::new(client, WorkQueue::new(), CancellationToken::new());
         let key: WorkloadKey = "acme/shop/web".parse().unwrap();
         let id = ObjectId {
             group: "apps".to_owned(),

@@ -12,7 +12,7 @@ use tracing::info;
 
 use crate::realize::{
     build::verify::Verified,
-    objects::{id::ObjectId, live::Live},
+    objects::{id::ObjectId, live::ObjectCache},
 };
 
 /// The object of each manifest that can complete, with the digest of the manifest.
@@ -28,7 +28,7 @@ pub(super) fn of(verified: &Verified<'_>) -> Vec<(ObjectId, Digest)> {
 /// Returns the commands that report the `tasks` which have completed or failed for good, and whose
 /// end the ledger does not know yet.
 pub(super) fn newly_ended(
-    live: &Live,
+    live: &ObjectCache,
     key: &WorkloadKey,
     placement: &AssignedPlacement,
     tasks: &[(ObjectId, Digest)],

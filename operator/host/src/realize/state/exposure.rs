@@ -28,7 +28,7 @@ use tokio::{
 use super::Workloads;
 use crate::realize::{
     build::verify::Verified,
-    objects::{id::ObjectId, live::Live},
+    objects::{id::ObjectId, live::ObjectCache},
 };
 
 const GATEWAY: (&str, &str) = ("gateway.networking.k8s.io", "Gateway");
@@ -156,7 +156,7 @@ impl Workloads {
     pub(crate) async fn resolve_targets(
         &self,
         key: &WorkloadKey,
-        live: &Live,
+        live: &ObjectCache,
         client: &Client,
     ) -> bool {
         let Some(parents) = self.with(key, |state| Some(state.exposure.as_ref()?.parents(live)))
@@ -190,7 +190,12 @@ impl Workloads {
     }
 
     /// The ACME challenges that clients have presented in this host, and that have not expired.
-    pub(crate) fn challenges(&self, key: &WorkloadKey, live: &Live, now_ms: u64) -> Challenges {
+    pub(crate) fn challenges(
+        &self,
+        key: &WorkloadKey,
+        live: &ObjectCache,
+        now_ms: u64,
+    ) -> Challenges {
         let stores = self.with(key, |state| {
             Some(state.exposure.as_ref()?.challenge_stores.clone())
         });
@@ -207,7 +212,7 @@ impl Workloads {
     pub(crate) fn targets(
         &self,
         key: &WorkloadKey,
-        live: &Live,
+        live: &ObjectCache,
         public: &BTreeMap<IpAddr, IpAddr>,
     ) -> Option<BTreeMap<String, TargetStatus>> {
         self.with(key, |state| {
@@ -225,7 +230,7 @@ impl Workloads {
 }
 
 impl TrafficState {
-    fn parents(&self, live: &Live) -> BTreeSet<ObjectId> {
+    fn parents(&self, live: &ObjectCache) -> BTreeSet<ObjectId> {
         self.targets
             .values()
             .flat_map(|target| target.parents(live))
@@ -233,7 +238,7 @@ impl TrafficState {
     }
 
     /// Returns the objects whose status has the addresses of `target`.
-    fn balancers(&self, target: &TrafficTarget, live: &Live) -> Vec<Value> {
+    fn balancers(&self, target: &TrafficTarget, live: &ObjectCache) -> Vec<Value> {
         let parents = target.parents(live);
         let gateways = parents
             .iter()
@@ -244,7 +249,7 @@ impl TrafficState {
             .collect()
     }
 
-    fn due_names(&mut self, live: &Live) -> BTreeSet<String> {
+    fn due_names(&mut self, live: &ObjectCache) -> BTreeSet<String> {
         let objects: Vec<_> = self
             .targets
             .values()
@@ -276,7 +281,7 @@ impl TrafficState {
     fn addresses(
         &self,
         target: &TrafficTarget,
-        live: &Live,
+        live: &ObjectCache,
         public: &BTreeMap<IpAddr, IpAddr>,
     ) -> BTreeSet<IpAddr> {
         let mut addresses = Vec::new();
@@ -298,7 +303,7 @@ impl TrafficState {
 }
 
 impl TrafficTarget {
-    fn ready(&self, live: &Live) -> Option<u32> {
+    fn ready(&self, live: &ObjectCache) -> Option<u32> {
         let is_issued = |id| {
             live.get(id)
                 .is_some_and(|found| is_true(&found["status"], "Ready"))
@@ -316,7 +321,7 @@ impl TrafficTarget {
 
     /// The Gateways that have accepted an `HTTPRoute`. That acceptance is the consent of their
     /// administrator.
-    fn parents(&self, live: &Live) -> Vec<ObjectId> {
+    fn parents(&self, live: &ObjectCache) -> Vec<ObjectId> {
         let route = live.get(&self.object).unwrap_or_default();
         let rows = fields::items(&route, "/status/parents");
         let accepted = rows.filter(|row| is_true(row, "Accepted"));
