@@ -37,8 +37,8 @@ use super::{
     build::Built,
     ledger::LOOK_AGAIN,
     objects::{
-        applier::Bindings, hold::HoldClient, id::ObjectId, inventory::Observed, live::typed, marks,
-        owned::light,
+        applier::Bindings, hold::HoldClient, id::ObjectId, inventory::SourceObjects, live::typed,
+        marks, owned::light,
     },
     status::findings::Findings,
     step::{
@@ -73,14 +73,14 @@ pub(super) enum SourceRole {
     Host(Option<String>),
     Source(Box<Prepared>),
     /// This member was the source, and still has that source's hold.
-    Former(Box<Observed>, StepResult),
+    Former(Box<SourceObjects>, StepResult),
     /// This member is to be the source, and may not touch the application yet.
     Waiting(StepResult),
 }
 
 /// The state of a source.
 pub(super) struct Prepared {
-    observed: Observed,
+    observed: SourceObjects,
     fencing: Option<Fencing>,
     /// Whether the source's database has yet to take writes.
     awaits_promotion: bool,
@@ -103,14 +103,14 @@ fn namespace_id(name: &str) -> ObjectId {
 }
 
 /// The record of the source's objects for its inventory.
-fn observed_of(built: &Built<'_>) -> Observed {
+fn observed_of(built: &Built<'_>) -> SourceObjects {
     let verified = &built.verified;
     let (spec, namespace) = (verified.spec(), verified.consent().namespace.clone());
     let active = spec
         .manifests
         .iter()
         .filter(|manifest| !PASSIVE_KINDS.contains(&manifest.kind.as_str()));
-    Observed {
+    SourceObjects {
         admission: verified.fence().map(|fence| {
             Admission::new(verified.key(), spec, fence.image, fence.key)
                 .on_nodes(built.separates_pods)
@@ -213,7 +213,7 @@ impl Sources<'_> {
         &self,
         built: &mut Built<'_>,
         prepared: &mut Prepared,
-        known: Option<&Observed>,
+        known: Option<&SourceObjects>,
         restore: Option<restore::Restore>,
     ) -> StepResult {
         let (key, observed) = (built.verified.key(), &mut prepared.observed);
@@ -250,16 +250,17 @@ impl Sources<'_> {
     /// has the label that the webhook selects.
     async fn has_consent(
         &self,
-        observed: &Observed,
-        known: Option<&Observed>,
+        observed: &SourceObjects,
+        known: Option<&SourceObjects>,
     ) -> Result<bool, CallError> {
         let (objects, id) = (self.stores.objects, namespace_id(&observed.namespace));
         let Some(namespace) = objects.get(&id, "v1").await? else {
             return Ok(false);
         };
         let labels = namespace.labels();
-        let is_covered =
-            |known: &Observed| known.objects == observed.objects && known.hold == observed.hold;
+        let is_covered = |known: &SourceObjects| {
+            known.objects == observed.objects && known.hold == observed.hold
+        };
         let has_consent = labels
             .get(SOURCE_LABEL)
             .is_some_and(|value| value == "allowed")
@@ -294,7 +295,7 @@ impl Sources<'_> {
         SourceRole::Former(observed, pending)
     }
 
-    async fn observe(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
+    async fn observe(&self, key: &WorkloadKey, observed: &SourceObjects) -> StepResult {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
         self.stores.live.sources.lock().insert(key.clone());
@@ -460,7 +461,7 @@ impl Sources<'_> {
 
     /// Whether a controller of the application may be backing off after a denied pod. Reads only
     /// the watch cache.
-    fn has_backoff(&self, observed: &Observed) -> bool {
+    fn has_backoff(&self, observed: &SourceObjects) -> bool {
         let objects = observed.objects.iter();
         let mut live = objects.filter_map(|(id, _)| self.stores.live.get(id));
         live.any(|object| may_back_off(&object))
@@ -468,7 +469,7 @@ impl Sources<'_> {
 
     /// Closes the hold on the pods of a `Single` that another member may start. Returns the cause
     /// of a wait.
-    pub(super) async fn stop(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
+    pub(super) async fn stop(&self, key: &WorkloadKey, observed: &SourceObjects) -> StepResult {
         match self.holder(key, observed) {
             Some(holder) => holder.close(false).await,
             None => Ok(Done),
@@ -476,7 +477,7 @@ impl Sources<'_> {
     }
 
     /// Opens a hold that only the end of the lease has closed.
-    pub(super) async fn resume(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
+    pub(super) async fn resume(&self, key: &WorkloadKey, observed: &SourceObjects) -> StepResult {
         match self.holder(key, observed) {
             Some(holder) => holder.open(false).await,
             None => Ok(Done),
@@ -486,7 +487,7 @@ impl Sources<'_> {
     fn holder<'a>(
         &'a self,
         key: &'a WorkloadKey,
-        observed: &'a Observed,
+        observed: &'a SourceObjects,
     ) -> Option<HoldClient<'a>> {
         Some(HoldClient {
             cluster: self.stores.cluster,

@@ -20,7 +20,7 @@ use hanse_operator_member::seal::SealError;
 use crate::realize::objects::inventory::Inventory;
 use crate::realize::objects::{
     id::ObjectId,
-    inventory::{Entry, Observed},
+    inventory::{Entry, SourceObjects},
 };
 
 /// A placement with all inputs of its verification. The first of five steps.
@@ -240,7 +240,7 @@ impl<'a> Verified<'a> {
     }
 
     /// Sets the observed objects of a source in the workload's inventory.
-    pub(crate) fn set_observed(&mut self, observed: Observed) {
+    pub(crate) fn set_observed(&mut self, observed: SourceObjects) {
         self.inventory.get_or_insert_default().source = Some(observed.into());
     }
 

@@ -91,7 +91,7 @@ pub(crate) struct Inventory {
     pub(crate) permit: Option<Box<Permit>>,
     /// The objects that another tool deploys, if this member is the workload's source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) source: Option<Box<Observed>>,
+    pub(crate) source: Option<Box<SourceObjects>>,
     /// Whether the pods of that source work with their fences; `None` until that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fence_trial: Option<FenceTrial>,
@@ -120,7 +120,7 @@ pub(crate) struct Inventory {
 /// stops or applies objects does not treat them as Hanse's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Observed {
+pub(crate) struct SourceObjects {
     pub(crate) namespace: String,
     /// The objects that have a health status or an address, each with its API version.
     pub(crate) objects: Vec<(ObjectId, String)>,

@@ -29,7 +29,7 @@ use crate::realize::{
     objects::{
         Count,
         id::ObjectId,
-        inventory::{Inventory, Observed},
+        inventory::{Inventory, SourceObjects},
         stop::{Running, is_stopped},
     },
     source::Sources,
@@ -208,7 +208,7 @@ impl Stopper<'_> {
             });
             sources.collect()
         };
-        let hold = async |(key, observed, is_frozen): (WorkloadKey, Box<Observed>, bool)| {
+        let hold = async |(key, observed, is_frozen): (WorkloadKey, Box<SourceObjects>, bool)| {
             let stop = async {
                 if is_frozen && self.sources.has_only_fenced_pods(&key, &observed).await? {
                     return Ok(Done);

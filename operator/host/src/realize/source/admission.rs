@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::realize::objects::{
     hold::FENCED,
-    inventory::{Observed, find_in},
+    inventory::{SourceObjects, find_in},
     limits,
 };
 
@@ -68,7 +68,7 @@ async fn sources_in(
     client: &Client,
     (owner, own_namespace): (&OwnerName, &str),
     namespace: &str,
-) -> Result<Vec<(Observed, bool)>, CallError> {
+) -> Result<Vec<(SourceObjects, bool)>, CallError> {
     let maps = |namespace: &str| Api::<ConfigMap>::namespaced(client.clone(), namespace);
     let holds = bounded(maps(namespace).list(&ListParams::default().labels(HOLD_LABEL))).await?;
     let mut sources = Vec::new();

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::Sources;
 use crate::realize::{
     build::Built,
-    objects::{id::ObjectId, inventory::Observed},
+    objects::{id::ObjectId, inventory::SourceObjects},
     step::{
         StepResult,
         StepState::{Done, WaitingFor},
@@ -44,7 +44,7 @@ impl Sources<'_> {
     pub(super) async fn set_up_database(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         has_fences: bool,
     ) -> Result<(), CallError> {
         let Some((id, wanted)) = &observed.database else {
@@ -67,7 +67,7 @@ impl Sources<'_> {
 
     /// Releases a former source's `Cluster` from the webhook, which would otherwise renew the last
     /// role of that `Cluster`.
-    pub(super) async fn release_database(&self, observed: &Observed) -> Result<(), CallError> {
+    pub(super) async fn release_database(&self, observed: &SourceObjects) -> Result<(), CallError> {
         let Some((id, _)) = &observed.database else {
             return Ok(());
         };
@@ -82,7 +82,7 @@ impl Sources<'_> {
     }
 
     /// Returns a message about an instance of the database that has no fence yet.
-    pub(super) async fn unfenced_instance(&self, observed: &Observed) -> StepResult {
+    pub(super) async fn unfenced_instance(&self, observed: &SourceObjects) -> StepResult {
         let Some((id, _)) = &observed.database else {
             return Ok(Done);
         };
@@ -102,7 +102,10 @@ impl Sources<'_> {
 
     /// Removes Hanse's additions from a primary's `Cluster`. The database of a follower would take
     /// writes without them.
-    pub(super) async fn make_database_plain(&self, observed: &Observed) -> Result<(), CallError> {
+    pub(super) async fn make_database_plain(
+        &self,
+        observed: &SourceObjects,
+    ) -> Result<(), CallError> {
         let Some((id, setup)) = observed.database.as_ref().filter(|_| observed.runs) else {
             return Ok(());
         };

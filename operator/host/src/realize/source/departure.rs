@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use super::{Sources, namespace_id};
 use crate::realize::{
-    objects::{id::ObjectId, inventory::Observed, marks::LABELS},
+    objects::{id::ObjectId, inventory::SourceObjects, marks::LABELS},
     step::{StepResult, StepState::Done},
 };
 
@@ -32,7 +32,7 @@ impl Sources<'_> {
     pub(in crate::realize) async fn leave(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         removal: Removal,
     ) -> StepResult {
         if removal.deleted {
@@ -97,7 +97,7 @@ impl Sources<'_> {
     async fn release_copies(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         removal: Removal,
     ) -> Result<(), CallError> {
         let owned = self
@@ -133,7 +133,7 @@ impl Sources<'_> {
     async fn is_whole(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         owned: &OwnedWorkload,
     ) -> Result<bool, CallError> {
         let namespace = &observed.namespace;

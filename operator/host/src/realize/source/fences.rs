@@ -23,7 +23,7 @@ use crate::realize::{
     objects::{
         Actor, PodAction,
         hold::HoldClient,
-        inventory::{FenceTrial, Observed},
+        inventory::{FenceTrial, SourceObjects},
     },
     step::{
         StepResult,
@@ -142,7 +142,7 @@ impl Sources<'_> {
     pub(super) async fn replace_unfenced(
         &self,
         holder: &HoldClient<'_>,
-        observed: &Observed,
+        observed: &SourceObjects,
         fencing: &Fencing,
         are_movers_ready: bool,
     ) -> StepResult {
@@ -278,7 +278,7 @@ impl Sources<'_> {
     pub(in crate::realize) async fn replace_fenced(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
     ) -> StepResult {
         let Some(holder) = self.holder(key, observed) else {
             return Ok(Done);
@@ -314,7 +314,7 @@ impl Sources<'_> {
     pub(in crate::realize) async fn has_only_fenced_pods(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
     ) -> Result<bool, CallError> {
         let Some(holder) = self.holder(key, observed) else {
             return Ok(false);

@@ -21,7 +21,7 @@ use serde_json::json;
 use super::{Sources, bind, deployed::Deployed, fences::is_replaced};
 use crate::realize::{
     build::Built,
-    objects::{Actor, claims::CLAIM, id::ObjectId, inventory::Observed},
+    objects::{Actor, claims::CLAIM, id::ObjectId, inventory::SourceObjects},
     step::{
         StepResult,
         StepState::{Done, WaitingFor},
@@ -68,7 +68,7 @@ impl Sources<'_> {
         &self,
         restore: &Restore,
         built: &Built<'_>,
-        observed: &mut Observed,
+        observed: &mut SourceObjects,
     ) -> Result<(), CallError> {
         for name in built.verified.written().copied_claims() {
             let id = ObjectId::named(&observed.namespace, ("", CLAIM), &name);
@@ -89,7 +89,7 @@ impl Sources<'_> {
     pub(super) async fn restore(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         restore: &Restore,
     ) -> StepResult {
         let stores = self.stores;

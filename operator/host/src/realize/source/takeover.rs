@@ -36,7 +36,7 @@ use crate::realize::{
     objects::{
         Actor, Write, claims,
         id::ObjectId,
-        inventory::{Entry, FenceTrial, Inventory, Observed},
+        inventory::{Entry, FenceTrial, Inventory, SourceObjects},
         marks::{self, Marks},
     },
     step::{
@@ -124,7 +124,11 @@ impl Sources<'_> {
 
     /// Returns the reason why this cluster cannot be a source yet, if any. Meanwhile the cluster
     /// stays an ordinary host, so that a takeover stops no application.
-    pub(super) async fn can_take_over(&self, key: &WorkloadKey, observed: &Observed) -> StepResult {
+    pub(super) async fn can_take_over(
+        &self,
+        key: &WorkloadKey,
+        observed: &SourceObjects,
+    ) -> StepResult {
         if !allows_sources(self.stores.client, &observed.namespace).await? {
             return Ok(WaitingFor(super::missing_label(&observed.namespace)));
         }
@@ -259,7 +263,7 @@ impl Sources<'_> {
     async fn restart_pods_without_claims(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
         set: &Value,
     ) -> Result<(), CallError> {
         let templates = claim_templates(set);
@@ -285,7 +289,11 @@ impl Sources<'_> {
 
     /// Turns the objects of a former source into the objects of an ordinary host. Returns the cause
     /// of a wait.
-    pub(super) async fn take_back(&self, built: &Built<'_>, observed: &Observed) -> StepResult {
+    pub(super) async fn take_back(
+        &self,
+        built: &Built<'_>,
+        observed: &SourceObjects,
+    ) -> StepResult {
         let (verified, key) = (&built.verified, built.verified.key());
         if let Some(holder) = self
             .holder(key, observed)
@@ -406,7 +414,10 @@ impl Sources<'_> {
 
     /// The inventory's entries for the objects that were removed from the release since this member
     /// was the source, so that they are pruned.
-    pub(super) fn left_objects(built: &Built<'_>, observed: &Observed) -> Vec<(ObjectId, Entry)> {
+    pub(super) fn left_objects(
+        built: &Built<'_>,
+        observed: &SourceObjects,
+    ) -> Vec<(ObjectId, Entry)> {
         let manifests = &built.verified.spec().manifests;
         let left = observed.objects.iter().filter(|(id, _)| {
             manifests
@@ -421,7 +432,7 @@ impl Sources<'_> {
     pub(in crate::realize) async fn forget_source(
         &self,
         key: &WorkloadKey,
-        observed: &Observed,
+        observed: &SourceObjects,
     ) -> Result<(), CallError> {
         let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
         if let Some(holder) = self.holder(key, observed) {
@@ -437,7 +448,7 @@ impl Sources<'_> {
 
 /// The objects of a former source's release, and of the workload's present version, each with its
 /// API version.
-fn objects_of(spec: &WorkloadSpec, observed: &Observed) -> BTreeMap<ObjectId, String> {
+fn objects_of(spec: &WorkloadSpec, observed: &SourceObjects) -> BTreeMap<ObjectId, String> {
     let manifests = spec.manifests.iter();
     let present = manifests.map(|manifest| {
         (

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::Sources;
 use crate::realize::{
     build::Built,
-    objects::{claims, inventory::Observed},
+    objects::{claims, inventory::SourceObjects},
     step::{StepResult, StepState},
 };
 
@@ -24,7 +24,11 @@ use crate::realize::{
 pub(super) type Claims = BTreeMap<String, LiveClaim>;
 
 /// Returns the record of the source's PVCs, updated from the `live` PVCs.
-pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims) -> KnownClaims {
+pub(super) fn compare(
+    built: &Built<'_>,
+    known: Option<&SourceObjects>,
+    live: &Claims,
+) -> KnownClaims {
     let placement = built.verified.placement();
     let before = known.map(|known| known.claims.clone()).unwrap_or_default();
     let copied = built.verified.written().copied_claims();
@@ -33,7 +37,11 @@ pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims
 
 /// Removes the PVCs that must not be created from `built`. In a running source, each `StatefulSet`
 /// creates its own PVCs. A held source creates only the PVCs that it has never had.
-pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, live: &Claims) {
+pub(super) fn make_no_deleted_claim(
+    built: &mut Built<'_>,
+    observed: &SourceObjects,
+    live: &Claims,
+) {
     let unwanted = built.objects.extract_if(.., |claim| {
         let name = &claim.id.name;
         claim.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION].is_string()
@@ -44,13 +52,13 @@ pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, 
 }
 
 /// Returns the cause of a wait if the source lacks a PVC.
-pub(super) fn loss(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+pub(super) fn loss(built: &Built<'_>, observed: &SourceObjects, live: &Claims) -> Option<Wait> {
     lost_claim(built, observed, live).or_else(|| emptied_set(built, observed, live))
 }
 
 /// Returns the cause of a wait for a `StatefulSet` without replicas. It keeps the mover of its
 /// first ordinal, although its retention policy may have deleted that ordinal's PVCs.
-fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+fn emptied_set(built: &Built<'_>, observed: &SourceObjects, live: &Claims) -> Option<Wait> {
     let mut gone = observed
         .claims
         .scaled_away()
@@ -76,7 +84,7 @@ fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<
     )))
 }
 
-fn lost_claim(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+fn lost_claim(built: &Built<'_>, observed: &SourceObjects, live: &Claims) -> Option<Wait> {
     let (key, role) = (built.verified.key(), built.verified.placement().role);
     let is_awaited = |name: &&String| observed.runs || !observed.claims.may_make(name);
     let name = observed.claims.lost().iter().find(is_awaited)?;
@@ -116,7 +124,7 @@ impl Sources<'_> {
 
     /// Lets the movers start with an empty PVC that a `StatefulSet` has created after its retention
     /// policy had deleted the former PVC.
-    pub(super) async fn adopt_new_claims(&self, key: &WorkloadKey, observed: &Observed) {
+    pub(super) async fn adopt_new_claims(&self, key: &WorkloadKey, observed: &SourceObjects) {
         let (ledger, member) = (self.stores.ledger, &self.stores.cluster.member);
         let epoch = ledger
             .slice()
@@ -150,7 +158,7 @@ impl Sources<'_> {
     pub(super) async fn stop_harmful_movers(
         &self,
         built: &mut Built<'_>,
-        observed: &Observed,
+        observed: &SourceObjects,
         live: &Claims,
         hold: StepState,
     ) -> StepResult {
