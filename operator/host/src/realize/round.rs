@@ -39,7 +39,7 @@ use super::{
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
     source::{SourceRole, Sources},
-    state::{chore::Chore, copy::CopyTarget, exposure::RESOLVE_EVERY},
+    state::{copy::CopyTarget, data_task::DataTask, exposure::RESOLVE_EVERY},
     status::{Reporter, findings::Findings},
     stores::Stores,
     tenure::Tenures,
@@ -82,7 +82,7 @@ struct Prepared {
     /// The warnings about the specification.
     warnings: Vec<String>,
     copy_targets: Vec<CopyTarget>,
-    chore: Option<Chore>,
+    data_task: Option<DataTask>,
     prerequisites: PrerequisiteCheck,
 }
 
@@ -232,7 +232,7 @@ impl Rounds<'_> {
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
         let copy_targets = CopyTarget::all(&verified);
         // The nodes of a source have pulled the images already, and its hold refuses Jobs.
-        let chore = Chore::of(&verified, || {
+        let data_task = DataTask::of(&verified, || {
             !verified.spec().has_source_in(&self.stores.cluster.member)
                 && self.guests.may_run_jobs(&verified)
         });
@@ -258,7 +258,7 @@ impl Rounds<'_> {
             ordered,
             warnings,
             copy_targets,
-            chore,
+            data_task,
             prerequisites,
         };
         Ok((built, prepared))
@@ -309,7 +309,7 @@ impl Rounds<'_> {
             ordered,
             warnings,
             copy_targets,
-            chore,
+            data_task,
             prerequisites,
         } = prepared;
         let Applied {
@@ -318,7 +318,7 @@ impl Rounds<'_> {
             movers_due,
             source_due,
         } = applied;
-        self.copies.learn(key, copy_targets, chore);
+        self.copies.learn(key, copy_targets, data_task);
         let names_due = self.resolve_host_names(key).await;
         let reporting = self.reporter.applied(key, placement, &findings, warnings);
         let report_due = reporting.await;

@@ -108,7 +108,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
         },
         copies: &Copies {
             stores,
-            chores: WorkQueue::new(),
+            tasks: WorkQueue::new(),
             sources,
             tenures,
         },
@@ -194,7 +194,7 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
         stop.run_until_cancelled(rounds.sources.copy_records().boxed()),
         rounds.gates.check_gates(stop).boxed(),
         stop.run_until_cancelled(rounds.copies.poll_copies().boxed()),
-        rounds.copies.do_chores(stop).boxed(),
+        rounds.copies.run_tasks(stop).boxed(),
     );
 }
 

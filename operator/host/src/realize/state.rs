@@ -1,11 +1,11 @@
 //! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
 //!
 //! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state
-//! of the copy of the data, [`chore`] the snapshots and saves of that data, and [`revision`] the
-//! test of a revision.
+//! of the copy of the data, [`data_task`] the snapshots and saves of that data, and [`revision`]
+//! the test of a revision.
 
-pub(super) mod chore;
 pub(super) mod copy;
+pub(super) mod data_task;
 pub(super) mod exposure;
 pub(super) mod record;
 pub(super) mod revision;
@@ -21,7 +21,8 @@ use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use self::{
-    chore::Progress, copy::CopyState, exposure::TrafficState, record::Record, revision::Revision,
+    copy::CopyState, data_task::Progress, exposure::TrafficState, record::Record,
+    revision::Revision,
 };
 use super::build::verify::Verified;
 
@@ -41,7 +42,7 @@ pub(super) struct WorkloadState {
     pub(super) copies: Vec<CopyState>,
     /// Whether the workload has another namespace here, and its pods depend on the original name.
     is_renamed: bool,
-    chore: Option<Box<Progress>>,
+    data_task: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<SentOrders>,
     pub(super) missing: Option<Box<MissingPrerequisites>>,

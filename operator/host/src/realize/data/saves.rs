@@ -15,7 +15,7 @@ use serde_json::json;
 use super::Copies;
 use crate::realize::{
     objects::id::ObjectId,
-    state::chore::{Chore, Save},
+    state::data_task::{DataTask, Save},
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -39,8 +39,8 @@ impl Copies<'_> {
                 (report, Next::After(LOOK_EVERY))
             }
         };
-        let has_changed = self.stores.workloads.with_chore(key, |progress| {
-            let is_ordered = progress.chore == Chore::Save(save.clone());
+        let has_changed = self.stores.workloads.with_data_task(key, |progress| {
+            let is_ordered = progress.task == DataTask::Save(save.clone());
             is_ordered.then(|| progress.report.replace(report.clone()) != Some(report))
         });
         if has_changed == Some(true) {

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::realize::{
     objects::id::ObjectId,
-    state::chore::{Mover, Snapshots},
+    state::data_task::{Mover, Snapshots},
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -71,20 +71,20 @@ impl Copies<'_> {
         &self,
         http: &reqwest::Client,
         key: &WorkloadKey,
-        chore: &Snapshots,
+        task: &Snapshots,
     ) -> Next {
         let workloads = self.stores.workloads;
         let serve = async |(name, selector): &(String, String)| {
-            let known = workloads.with_chore(key, |progress| progress.movers.remove(name));
+            let known = workloads.with_data_task(key, |progress| progress.movers.remove(name));
             let mut mover = match known {
                 Some(mover) => mover,
-                None => self.find_mover(&chore.namespace, name, selector).await?,
+                None => self.find_mover(&task.namespace, name, selector).await?,
             };
-            self.serve_mover(http, key, chore, &mut mover).await?;
-            workloads.with_chore(key, |progress| progress.movers.insert(name.clone(), mover))
+            self.serve_mover(http, key, task, &mut mover).await?;
+            workloads.with_data_task(key, |progress| progress.movers.insert(name.clone(), mover))
         };
-        join_all(chore.movers.iter().map(serve)).await;
-        Next::After(if chore.pauses {
+        join_all(task.movers.iter().map(serve)).await;
+        Next::After(if task.pauses {
             LOOK_IN_PAUSES
         } else {
             LOOK_EVERY
@@ -117,7 +117,7 @@ impl Copies<'_> {
         &self,
         http: &reqwest::Client,
         key: &WorkloadKey,
-        chore: &Snapshots,
+        task: &Snapshots,
         mover: &mut Mover,
     ) -> Option<()> {
         let port = DataDriver::Volumes.declaration().probe.port;
@@ -125,9 +125,9 @@ impl Copies<'_> {
         let listed = self.request(http.get(&url)).await?;
         let orders: Vec<SnapshotOrder> = serde_json::from_str(&listed).ok()?;
         for order in orders.iter().filter(|order| !order.is_answered) {
-            let answer = match self.answer(key, chore, mover, order).await {
+            let answer = match self.answer(key, task, mover, order).await {
                 Reply::Answer(answer) => Some(answer),
-                Reply::Cut if chore.pauses => None,
+                Reply::Cut if task.pauses => None,
                 Reply::Cut | Reply::Nothing => continue,
             };
             if matches!(answer, Some(Ok(_))) {
@@ -144,7 +144,7 @@ impl Copies<'_> {
             .is_none_or(|known| !known.is_subset(&ids));
         mover.uploads.retain(|id, _| ids.contains(id));
         mover.orders = Some(ids);
-        if has_leftovers && let Err(error) = self.delete_leftovers(chore, mover).await {
+        if has_leftovers && let Err(error) = self.delete_leftovers(task, mover).await {
             warn!(workload = %key, %error, "cannot delete the objects of a snapshot");
             mover.orders = None;
         }
@@ -154,22 +154,22 @@ impl Copies<'_> {
     async fn answer(
         &self,
         key: &WorkloadKey,
-        chore: &Snapshots,
+        task: &Snapshots,
         mover: &mut Mover,
         order: &SnapshotOrder,
     ) -> Reply {
-        if chore.hands_over {
+        if task.hands_over {
             return Reply::Answer(Err(
                 "the primary hands over, and its last copy needs no snapshot".to_owned(),
             ));
         }
-        let step = self.advance(key, &chore.namespace, mover, order.id).await;
+        let step = self.advance(key, &task.namespace, mover, order.id).await;
         let upload = mover.uploads.get(&order.id).copied().unwrap_or_default();
         let cause = match step.unwrap_or_else(|error| SnapshotState::Failed(with_remedy(&error))) {
             SnapshotState::Reads(address) => return Reply::Answer(Ok(address)),
             SnapshotState::Failed(cause) if order.age > ERROR_LASTS => cause,
             SnapshotState::Awaits { cause, .. }
-                if order.age.saturating_sub(upload) > chore.max_loss =>
+                if order.age.saturating_sub(upload) > task.max_loss =>
             {
                 format!("`data.maxLoss` has passed, and {cause}")
             }
@@ -241,9 +241,9 @@ impl Copies<'_> {
     }
 
     /// Deletes the objects of this mover's pod that belong to no order.
-    async fn delete_leftovers(&self, chore: &Snapshots, mover: &Mover) -> Result<(), CallError> {
+    async fn delete_leftovers(&self, task: &Snapshots, mover: &Mover) -> Result<(), CallError> {
         for kind in Snapshot::KINDS {
-            let of_kind = ObjectId::named(&chore.namespace, kind, "").group_kind();
+            let of_kind = ObjectId::named(&task.namespace, kind, "").group_kind();
             let Some(served) = self.stores.objects.any_version(&of_kind, "v1").await? else {
                 continue;
             };
@@ -260,11 +260,11 @@ impl Copies<'_> {
             let which = ListParams::default().labels(SNAPSHOT_LABEL);
             self.stores
                 .objects
-                .visit(&served, &chore.namespace, which, collect)
+                .visit(&served, &task.namespace, which, collect)
                 .await?;
             for metadata in leftovers {
                 let id = ObjectId::named(
-                    &chore.namespace,
+                    &task.namespace,
                     kind,
                     metadata.name.as_deref().unwrap_or_default(),
                 );

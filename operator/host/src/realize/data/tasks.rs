@@ -1,4 +1,4 @@
-//! Runs each [`Chore`], and writes its objects.
+//! Runs each [`DataTask`], and writes its objects.
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -11,10 +11,10 @@ use tracing::warn;
 use super::{Copies, polls::pod_client};
 use crate::realize::{
     objects::{Actor, Write, id::ObjectId},
-    state::chore::{Chore, Pull},
+    state::data_task::{DataTask, Pull},
 };
 
-const CHORES_AT_ONCE: usize = 16;
+const TASKS_AT_ONCE: usize = 16;
 
 /// The delay before a new follower pulls images. A member often becomes a follower in a move, and
 /// the pods of that move come first.
@@ -25,30 +25,30 @@ const PULL_AFTER: Duration = Duration::from_mins(1);
 const PULL_EVERY: Duration = Duration::from_hours(6);
 
 impl Copies<'_> {
-    /// Runs the chores that are due, until `stop` is cancelled.
-    pub(crate) async fn do_chores(&self, stop: &CancellationToken) {
+    /// Runs the tasks that are due, until `stop` is cancelled.
+    pub(crate) async fn run_tasks(&self, stop: &CancellationToken) {
         let workloads = self.stores.workloads;
         let http = &LazyLock::new(pod_client);
         let step = |key: WorkloadKey| async move {
-            let chore = workloads.with_chore(&key, |progress| Some(progress.chore.clone()));
-            match chore {
-                Some(Chore::Snapshots(chore)) => match &**http {
-                    Some(http) => Box::pin(self.take_snapshots(http, &key, &chore)).await,
+            let task = workloads.with_data_task(&key, |progress| Some(progress.task.clone()));
+            match task {
+                Some(DataTask::Snapshots(task)) => match &**http {
+                    Some(http) => Box::pin(self.take_snapshots(http, &key, &task)).await,
                     None => Next::Done,
                 },
-                Some(Chore::Save(chore)) => Box::pin(self.save_database(&key, &chore)).await,
-                Some(Chore::Pull(chore)) => Box::pin(self.pull_images(&key, &chore)).await,
+                Some(DataTask::Save(task)) => Box::pin(self.save_database(&key, &task)).await,
+                Some(DataTask::Pull(task)) => Box::pin(self.pull_images(&key, &task)).await,
                 None => Next::Done,
             }
         };
-        self.chores.work(CHORES_AT_ONCE, stop, step).await;
+        self.tasks.work(TASKS_AT_ONCE, stop, step).await;
     }
 
     async fn pull_images(&self, key: &WorkloadKey, pull: &Pull) -> Next {
         let age = self
             .stores
             .workloads
-            .with_chore(key, |progress| Some(progress.since.elapsed()));
+            .with_data_task(key, |progress| Some(progress.since.elapsed()));
         let left = PULL_AFTER.saturating_sub(age.unwrap_or_default());
         if !left.is_zero() {
             return Next::After(left);

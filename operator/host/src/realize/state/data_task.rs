@@ -1,5 +1,5 @@
-//! Chores: the work for `spec.data` that depends on the objects of a running workload, and so is
-//! not part of its rounds.
+//! The data tasks: the work for `spec.data` that depends on the objects of a running workload, and
+//! so is not part of its rounds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use super::{Workloads, copy::selectors};
 use crate::realize::{build::verify::Verified, objects::id::ObjectId};
 
 #[derive(Clone, PartialEq)]
-pub(crate) enum Chore {
+pub(crate) enum DataTask {
     Snapshots(Snapshots),
     Save(Save),
     Pull(Pull),
@@ -72,13 +72,13 @@ pub(crate) struct Mover {
 }
 
 pub(crate) struct Progress {
-    pub(crate) chore: Chore,
+    pub(crate) task: DataTask,
     pub(crate) since: Instant,
     pub(crate) movers: BTreeMap<String, Mover>,
     pub(crate) report: Option<CopyReport>,
 }
 
-impl Chore {
+impl DataTask {
     pub(crate) fn of(verified: &Verified<'_>, may_run_jobs: impl FnOnce() -> bool) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
         let (rules, role) = (spec.data.as_ref()?, placement.role?);
@@ -110,18 +110,18 @@ impl Chore {
 }
 
 impl Workloads {
-    /// Records the chore of a placement that was just applied. Returns whether that chore is new.
-    pub(crate) fn learn_chore(&self, key: &WorkloadKey, chore: Option<Chore>) -> bool {
-        let Some(chore) = chore else {
-            self.with(key, |state| state.chore.take());
+    /// Records the task of a placement that was just applied. Returns whether that task is new.
+    pub(crate) fn learn_data_task(&self, key: &WorkloadKey, task: Option<DataTask>) -> bool {
+        let Some(task) = task else {
+            self.with(key, |state| state.data_task.take());
             return false;
         };
         self.update(key, |state| {
-            let known = state.chore.as_ref().map(|progress| &progress.chore);
-            let is_new = known != Some(&chore);
+            let known = state.data_task.as_ref().map(|progress| &progress.task);
+            let is_new = known != Some(&task);
             if is_new {
-                state.chore = Some(Box::new(Progress {
-                    chore,
+                state.data_task = Some(Box::new(Progress {
+                    task,
                     since: Instant::now(),
                     movers: BTreeMap::new(),
                     report: None,
@@ -131,21 +131,21 @@ impl Workloads {
         })
     }
 
-    /// Passes the progress of the workload's chore to `visit`. Returns `None` if the workload has
-    /// no chore.
-    pub(crate) fn with_chore<T>(
+    /// Passes the progress of the workload's task to `visit`. Returns `None` if the workload has
+    /// no task.
+    pub(crate) fn with_data_task<T>(
         &self,
         key: &WorkloadKey,
         visit: impl FnOnce(&mut Progress) -> Option<T>,
     ) -> Option<T> {
-        self.with(key, |state| visit(state.chore.as_mut()?))
+        self.with(key, |state| visit(state.data_task.as_mut()?))
     }
 
     /// The report about the database that is being saved at this epoch.
     pub(super) fn save_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
-        self.with_chore(key, |progress| match &progress.chore {
-            Chore::Save(save) if save.epoch == epoch => progress.report.clone().map(Box::new),
-            Chore::Save(_) | Chore::Snapshots(_) | Chore::Pull(_) => None,
+        self.with_data_task(key, |progress| match &progress.task {
+            DataTask::Save(save) if save.epoch == epoch => progress.report.clone().map(Box::new),
+            DataTask::Save(_) | DataTask::Snapshots(_) | DataTask::Pull(_) => None,
         })
     }
 }
