@@ -3,19 +3,19 @@
 
 mod database;
 mod names;
+mod objects;
 mod resolver;
-mod scene;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::objects::{CHECK_JOB, PROBE_JOB, REHEARSAL_LABEL, RehearsalObjects};
 #[doc(hidden)]
 pub use self::resolver::{RESOLVER, RESOLVER_PORT};
-pub use self::scene::{CHECK_JOB, PROBE_JOB, REHEARSAL_LABEL, RehearsalObjects};
 // The name in earlier releases.
 #[doc(hidden)]
-pub use self::scene::RehearsalObjects as Scene;
+pub use self::objects::RehearsalObjects as Scene;
 use crate::{json::Json, rollout::Verdict};
 
 /// The owner's request to begin a rehearsal.

@@ -1,7 +1,7 @@
 //! Runs the rehearsals that the owners of workloads ask for. A rehearsal lives in this process
 //! alone, and only while the plugin asks about it.
 
-mod cast;
+mod inputs;
 mod steps;
 
 use std::{
@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::{cast::RehearsalInputs, steps::Run};
+use self::{inputs::RehearsalInputs, steps::Run};
 use super::{inputs::Inputs, stores::Stores};
 
 /// The most concurrent rehearsals. Each runs a second copy of an application.
@@ -206,7 +206,7 @@ impl Rehearsals<'_> {
         if let Err(error) = self.remove(&namespace).await {
             return Verdict::Inconclusive(format!("cannot remove the last rehearsal: {error}"));
         }
-        let cast = match Box::pin(RehearsalInputs::of(
+        let inputs = match Box::pin(RehearsalInputs::of(
             self,
             key,
             operator,
@@ -214,14 +214,14 @@ impl Rehearsals<'_> {
         ))
         .await
         {
-            Ok(cast) => cast,
+            Ok(inputs) => inputs,
             Err(cause) => return Verdict::Inconclusive(cause),
         };
         let run = Run {
             rehearsals: self,
             key,
-            cast: &cast,
-            scene: &cast.scene,
+            inputs: &inputs,
+            builder: &inputs.builder,
             began: Instant::now(),
         };
         let within = Duration::from_secs(plan.timeout_seconds.min(MAX_DRILL_SECONDS).into());

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::scene::{RehearsalObjects, policy};
+use super::objects::{RehearsalObjects, policy};
 use crate::{
     data::{DATABASE_LABEL, POD_PATCH, SKIP_ARCHIVING, clone_of, pooled_database},
     model::fields::{items, text},

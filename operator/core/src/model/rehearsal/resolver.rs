@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::scene::RehearsalObjects;
+use super::objects::RehearsalObjects;
 use crate::{
     model::fields::{items, text},
     workload::GroupKind,

@@ -23,7 +23,7 @@ fn rehearsed(manifests: Vec<Value>) -> Result<Vec<Value>, String> {
         &"shop".parse().unwrap(),
     )
     .unwrap();
-    in_a_guests_follower(|scene| scene.objects(&spec))
+    in_a_guests_follower(|builder| builder.objects(&spec))
 }
 
 fn web(pod: &Value) -> Value {
@@ -92,7 +92,8 @@ fn the_pods_get_the_names_of_a_failover() {
         json!({"name": "HERE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}});
     let pod = json!({"subdomain": "web", "containers": [{"name": "web", "args": ["db.shop.svc"], "env": [variable]}]});
     let object = rehearsed(vec![web(&pod)]).unwrap().remove(0);
-    let object = in_a_guests_follower(|scene| scene.with_resolver(&object, "10.0.0.9", "example"));
+    let object =
+        in_a_guests_follower(|builder| builder.with_resolver(&object, "10.0.0.9", "example"));
     let template = &object["spec"]["template"];
     let container = &template["spec"]["containers"][0];
     assert_eq!(container["args"], json!(["db.shop.svc"]));
@@ -141,7 +142,7 @@ fn a_database_is_cloned_from_its_follower_and_writes_to_no_archive() {
     });
     let follower =
         json!({"metadata": {"name": "orders"}, "spec": spec, "status": {"image": "postgresql:17"}});
-    let clone = in_a_guests_follower(|scene| scene.database(&follower))["spec"].take();
+    let clone = in_a_guests_follower(|builder| builder.database(&follower))["spec"].take();
     assert!(!clone.to_string().contains("production"), "{clone}");
     assert_eq!(
         (&clone["replica"]["enabled"], &clone["instances"]),
@@ -155,7 +156,7 @@ fn a_database_is_cloned_from_its_follower_and_writes_to_no_archive() {
 
     let no_server = json!({"endpoints": [], "ports": [{"port": 443}]});
     let [managed, _] =
-        in_a_guests_follower(|scene| scene.database_policies("orders", &[no_server]));
+        in_a_guests_follower(|builder| builder.database_policies("orders", &[no_server]));
     assert_eq!(managed["spec"]["egress"], json!([]));
 }
 

@@ -22,7 +22,7 @@ use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{LOOK_EVERY, Rehearsals, cast::RehearsalInputs};
+use super::{LOOK_EVERY, Rehearsals, inputs::RehearsalInputs};
 use crate::realize::{
     data::{address_of, pod_client, running},
     objects::{Actor, Write, id::ObjectId},
@@ -61,8 +61,8 @@ struct Resolver {
 pub(super) struct Run<'a> {
     pub(super) rehearsals: &'a Rehearsals<'a>,
     pub(super) key: &'a WorkloadKey,
-    pub(super) cast: &'a RehearsalInputs<'a>,
-    pub(super) scene: &'a RehearsalObjects<'a>,
+    pub(super) inputs: &'a RehearsalInputs<'a>,
+    pub(super) builder: &'a RehearsalObjects<'a>,
     pub(super) began: Instant,
 }
 
@@ -75,7 +75,7 @@ impl Run<'_> {
         };
         let left = within.saturating_sub(self.began.elapsed());
         match timeout(left, Box::pin(self.start(&resolver))).await {
-            Ok(Ok(())) => self.cast.doubt.as_ref().map_or(Verdict::Passed, refused),
+            Ok(Ok(())) => self.inputs.doubt.as_ref().map_or(Verdict::Passed, refused),
             Ok(Err(stop)) => stop,
             Err(_) => Verdict::Failed(self.overdue()),
         }
@@ -97,20 +97,20 @@ impl Run<'_> {
     /// enters the namespace before that proof.
     async fn prepare(&self) -> Result<Resolver, Stop> {
         let production = self
-            .read("", ("", "Namespace"), &self.scene.production)
+            .read("", ("", "Namespace"), &self.builder.production)
             .await
             .map_err(refused)?;
-        self.apply(&self.scene.namespace_object(&production))
+        self.apply(&self.builder.namespace_object(&production))
             .await?;
-        for object in self.cast.limits.iter().chain(&self.scene.policies()) {
+        for object in self.inputs.limits.iter().chain(&self.builder.policies()) {
             self.apply(object).await?;
         }
         let pull_secret = self.rehearsals.stores.pull_secret(self.key).await;
         if let Some(secret) = pull_secret.map_err(refused)? {
             self.apply(&secret).await?;
         }
-        let [service, deployment] = self.scene.resolver();
-        for object in [&self.scene.probe_job(), &service, &deployment] {
+        let [service, deployment] = self.builder.resolver();
+        for object in [&self.builder.probe_job(), &service, &deployment] {
             self.apply(object).await?;
         }
         if !self
@@ -121,7 +121,7 @@ impl Run<'_> {
         }
         self.await_ready(&deployment).await;
         let service = self
-            .read(&self.scene.namespace, ("", "Service"), RESOLVER)
+            .read(&self.builder.namespace, ("", "Service"), RESOLVER)
             .await;
         let address = service.map_err(refused)?["spec"]["clusterIP"].take();
         Ok(Resolver {
@@ -132,30 +132,30 @@ impl Run<'_> {
 
     async fn start(&self, resolver: &Resolver) -> Result<(), Stop> {
         let resolving = |object| {
-            self.scene
+            self.builder
                 .with_resolver(object, &resolver.address, &resolver.domain)
         };
-        let cast = self.cast;
-        let (running, passive): (Vec<_>, Vec<_>) = cast
+        let inputs = self.inputs;
+        let (running, passive): (Vec<_>, Vec<_>) = inputs
             .objects
             .iter()
             .partition(|object| GroupKind::of(object).has_pods());
-        let copied: Vec<_> = cast
+        let copied: Vec<_> = inputs
             .movers
             .iter()
             .flat_map(RehearsalObjects::claims_of)
             .collect();
-        for object in passive.into_iter().chain(&cast.secret) {
+        for object in passive.into_iter().chain(&inputs.secret) {
             if object["kind"] != "PersistentVolumeClaim" || !copied.contains(&fields::name(object))
             {
                 self.apply(object).await?;
             }
         }
-        if !cast.movers.is_empty() {
-            self.restore(&cast.movers).await?;
+        if !inputs.movers.is_empty() {
+            self.restore(&inputs.movers).await?;
         }
         // As after a failover, the database is no older than the files.
-        if let Some(name) = &cast.database {
+        if let Some(name) = &inputs.database {
             Box::pin(self.clone_database(name)).await?;
         }
         for object in &running {
@@ -167,7 +167,7 @@ impl Run<'_> {
         let seconds = self.began.elapsed().as_secs().try_into().ok();
         self.rehearsals
             .note(self.key, |progress| progress.ready_seconds = seconds);
-        if let Some(check) = &cast.check {
+        if let Some(check) = &inputs.check {
             self.apply(&resolving(check)).await?;
             if !self.await_job(CHECK_JOB, "the check").await {
                 return Err(Verdict::Failed("the check Job has failed".to_owned()));
@@ -180,7 +180,7 @@ impl Run<'_> {
     async fn clone_database(&self, name: &str) -> Result<(), Stop> {
         let stores = self.rehearsals.stores;
         let follower = self
-            .read(&self.scene.production, DATABASE, name)
+            .read(&self.builder.production, DATABASE, name)
             .await
             .map_err(refused)?;
         let slices = Api::<EndpointSlice>::namespaced(stores.client.clone(), "default");
@@ -193,10 +193,10 @@ impl Run<'_> {
             .iter()
             .map(|slice| json!(slice))
             .collect();
-        for object in &self.scene.database_policies(name, &api_servers) {
+        for object in &self.builder.database_policies(name, &api_servers) {
             self.apply(object).await?;
         }
-        let mut clone = self.scene.database(&follower);
+        let mut clone = self.builder.database(&follower);
         self.apply(&clone).await?;
         let now = stores.cluster.clock.now().0.as_second();
         self.rehearsals.note(self.key, |progress| {
@@ -205,7 +205,7 @@ impl Run<'_> {
         let instances = ListParams::default().labels("cnpg.io/podRole=instance");
         while stores
             .objects
-            .pods(&self.scene.namespace, &instances)
+            .pods(&self.builder.namespace, &instances)
             .await
             .unwrap_or_default()
             .is_empty()
@@ -220,7 +220,7 @@ impl Run<'_> {
             live["status"]["readyInstances"] == 1 && live["status"]["currentPrimary"].is_string()
         };
         while !self
-            .read(&self.scene.namespace, DATABASE, name)
+            .read(&self.builder.namespace, DATABASE, name)
             .await
             .is_ok_and(is_promoted)
         {
@@ -234,7 +234,11 @@ impl Run<'_> {
     async fn restore(&self, movers: &[Value]) -> Result<(), Stop> {
         for name in movers.iter().flat_map(RehearsalObjects::claims_of) {
             let claim = self
-                .read(&self.scene.production, ("", "PersistentVolumeClaim"), name)
+                .read(
+                    &self.builder.production,
+                    ("", "PersistentVolumeClaim"),
+                    name,
+                )
                 .await;
             self.apply(&RehearsalObjects::empty_claim(&claim.map_err(refused)?))
                 .await?;
@@ -286,7 +290,7 @@ impl Run<'_> {
             running(&format!("{DATA_LABEL}={}", self.key.id())),
         );
         let pods = objects
-            .pods(&self.scene.production, &which)
+            .pods(&self.builder.production, &which)
             .await
             .map_err(|error| error.to_string())?;
         let mut pins = Vec::new();
@@ -321,7 +325,7 @@ impl Run<'_> {
     }
 
     async fn await_ready(&self, object: &Value) {
-        let id = ObjectId::of_object(&self.scene.namespace, object);
+        let id = ObjectId::of_object(&self.builder.namespace, object);
         while !matches!(self.read(&id.namespace, (&id.group, &id.kind), &id.name).await, Ok(live) if health::assess(&live) == Health::Ready)
         {
             self.note_pods(&id.to_string(), &id.name).await;
@@ -333,7 +337,7 @@ impl Run<'_> {
     async fn await_job(&self, name: &str, step: &str) -> bool {
         loop {
             let job = self
-                .read(&self.scene.namespace, ("batch", "Job"), name)
+                .read(&self.builder.namespace, ("batch", "Job"), name)
                 .await
                 .unwrap_or_default();
             let mut conditions = fields::items(&job, "/status/conditions");
@@ -355,7 +359,7 @@ impl Run<'_> {
             .rehearsals
             .stores
             .objects
-            .pods(&self.scene.namespace, &ListParams::default())
+            .pods(&self.builder.namespace, &ListParams::default())
             .await
             .unwrap_or_default();
         let own = pods
@@ -395,7 +399,7 @@ impl Run<'_> {
         let namespace = if object["kind"] == "Namespace" {
             ""
         } else {
-            &self.scene.namespace
+            &self.builder.namespace
         };
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
         let mut object = object.clone();
@@ -404,7 +408,7 @@ impl Run<'_> {
         let adding = stores.add_pull_secret(self.key, namespace, &[], &mut object);
         Box::pin(adding).await.map_err(refused)?;
         let mut limits = NamespaceLimits::default();
-        self.cast.limits.iter().for_each(|it| limits.add(it));
+        self.inputs.limits.iter().for_each(|it| limits.add(it));
         if id.name == RESOLVER || id.kind == "Job" && id.name != CHECK_JOB {
             limits.fit_whole(&mut object);
         } else {

@@ -22,7 +22,7 @@ use crate::realize::{
 };
 
 pub(super) struct RehearsalInputs<'a> {
-    pub(super) scene: RehearsalObjects<'a>,
+    pub(super) builder: RehearsalObjects<'a>,
     /// The quotas of the follower's namespace, and the default resources of its containers.
     pub(super) limits: Vec<Value>,
     pub(super) objects: Vec<Value>,
@@ -70,8 +70,8 @@ impl<'a> RehearsalInputs<'a> {
         let overridden = overridden.map_err(|error| error.to_string())?;
         let spec = overridden.as_ref().unwrap_or_else(|| verified.written());
 
-        let scene = RehearsalObjects::new(key, operator, verified.consent().namespace.clone());
-        let check = check.map(|job| scene.check_job(job)).transpose()?;
+        let builder = RehearsalObjects::new(key, operator, verified.consent().namespace.clone());
+        let check = check.map(|job| builder.check_job(job)).transpose()?;
         if verified.is_guest() {
             if verified.consent().pod_security.is_none() {
                 return Err("the grant names a namespace of the host, whose rules would not hold for a rehearsal: ask for `keepNamespaces` instead".to_owned());
@@ -81,8 +81,8 @@ impl<'a> RehearsalInputs<'a> {
         let limits = if verified.is_guest() {
             quota_objects(&verified.consent().limits)
         } else {
-            admit_check(rehearsals, &scene.production, check.as_ref()).await?;
-            let limits = limits_of(rehearsals, &scene.production).await;
+            admit_check(rehearsals, &builder.production, check.as_ref()).await?;
+            let limits = limits_of(rehearsals, &builder.production).await;
             limits.map_err(|error| format!("cannot read the limits of its namespace: {error}"))?
         };
         let added = verified
@@ -100,12 +100,12 @@ impl<'a> RehearsalInputs<'a> {
         Ok(Self {
             doubt,
             limits,
-            objects: scene.objects(spec)?,
+            objects: builder.objects(spec)?,
             movers,
             database: spec.database().map(|cluster| cluster.name.clone()),
             secret: others.into_iter().find(|object| object["kind"] == "Secret"),
             check,
-            scene,
+            builder,
         })
     }
 }
