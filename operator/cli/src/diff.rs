@@ -21,7 +21,7 @@ use crate::{
     output::{Format, Streams},
     prose::clean,
     question::{self, Asking},
-    table::{Mood, Paint},
+    table::{Highlight, Paint},
     yaml,
 };
 
@@ -224,7 +224,7 @@ fn render(changes: &Changes, paint: Paint) -> String {
         let refused = group.refused.iter();
         let refused = refused.map(|why| {
             let why = format!("refused: {}", clean(why));
-            format!("{}\n", paint.text(Mood::Bad, &why))
+            format!("{}\n", paint.text(Highlight::Bad, &why))
         });
         let objects = group.objects.iter();
         let objects =
@@ -241,8 +241,8 @@ fn render(changes: &Changes, paint: Paint) -> String {
 fn painted(diff: &str, paint: Paint) -> String {
     let lines = diff.lines().map(|line| {
         let line = match line.as_bytes().first() {
-            Some(b'+') => paint.text(Mood::Good, line),
-            Some(b'-') => paint.text(Mood::Bad, line),
+            Some(b'+') => paint.text(Highlight::Good, line),
+            Some(b'-') => paint.text(Highlight::Bad, line),
             Some(_) | None => line.to_owned(),
         };
         format!("{line}\n")

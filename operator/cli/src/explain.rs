@@ -13,7 +13,7 @@ use crate::{
     output::Streams,
     prose::{clean, count},
     question::{self, About},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// Explain where a workload runs, and why each member is eligible or excluded.
@@ -53,7 +53,7 @@ pub(crate) async fn run(
 
 fn render(title: &str, explanation: &Explanation, paint: Paint) -> String {
     let headline = match &explanation.unplaced {
-        Some(why) => paint.text(Mood::Bad, &format!("{title}: {}", clean(why))),
+        Some(why) => paint.text(Highlight::Bad, &format!("{title}: {}", clean(why))),
         None => format!("{title}: {}", runs(explanation)),
     };
     let more = match explanation.more {
@@ -120,9 +120,9 @@ fn survival(explanation: &Explanation) -> String {
 fn said(verdict: &Verdict) -> Cell {
     match (&verdict.excluded, &verdict.share) {
         (Some((reason, words)), _) => {
-            Cell::new(format!("{reason}: {}", clean(words))).mood(Mood::Warning)
+            Cell::new(format!("{reason}: {}", clean(words))).highlight(Highlight::Warning)
         }
-        (None, Some((_, why))) => Cell::new(clean(why)).mood(Mood::Good),
+        (None, Some((_, why))) => Cell::new(clean(why)).highlight(Highlight::Good),
         (None, None) => Cell::new("may host it"),
     }
 }

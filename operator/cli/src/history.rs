@@ -12,7 +12,7 @@ use crate::{
     output::Streams,
     prose::clean,
     question::{self, About},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// Show the scheduling history of a workload, with the reason for each move.
@@ -53,9 +53,9 @@ fn render(decisions: &Vec<Decision>, paint: Paint) -> String {
     let mut table = Table::new(&["TIME", "MEMBER", "RUNS", "WHY", "LEADER", "ENTRY"]);
     for decision in decisions {
         let failover = if decision.reason.is_failover() {
-            Mood::Warning
+            Highlight::Warning
         } else {
-            Mood::Neutral
+            Highlight::Neutral
         };
         let cells = vec![
             Cell::new(time(decision.time_ms)),
@@ -65,7 +65,7 @@ fn render(decisions: &Vec<Decision>, paint: Paint) -> String {
                 share(decision.from.as_ref()),
                 share(decision.to.as_ref())
             )),
-            Cell::new(clean(&decision.reason.to_string())).mood(failover),
+            Cell::new(clean(&decision.reason.to_string())).highlight(failover),
             Cell::new(&decision.leader),
             Cell::new(decision.index),
         ];

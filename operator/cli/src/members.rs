@@ -11,7 +11,7 @@ use crate::{
     federation,
     output::{Format, Streams},
     prose,
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// List the members of the federation.
@@ -149,16 +149,16 @@ fn render(rows: &Vec<Row>, now: Timestamp, paint: Paint) -> String {
 /// A member that is cordoned or drained is marked beside its lease, as `kubectl get nodes` marks
 /// nodes.
 fn lease(row: &Row) -> Cell {
-    let (word, mood) = match row.lease {
-        Some(Lease::Held) => ("Held", Mood::Good),
-        Some(Lease::Lost) => ("Lost", Mood::Bad),
-        Some(Lease::Revoked) => ("Revoked", Mood::Faint),
-        None => ("Unknown", Mood::Warning),
+    let (word, highlight) = match row.lease {
+        Some(Lease::Held) => ("Held", Highlight::Good),
+        Some(Lease::Lost) => ("Lost", Highlight::Bad),
+        Some(Lease::Revoked) => ("Revoked", Highlight::Faint),
+        None => ("Unknown", Highlight::Warning),
     };
     match row.scheduling {
-        Scheduling::Enabled => Cell::new(word).mood(mood),
-        Scheduling::Drained => Cell::new(format!("{word},Drained")).mood(mood),
-        Scheduling::Cordoned => Cell::new(format!("{word},Cordoned")).mood(mood),
+        Scheduling::Enabled => Cell::new(word).highlight(highlight),
+        Scheduling::Drained => Cell::new(format!("{word},Drained")).highlight(highlight),
+        Scheduling::Cordoned => Cell::new(format!("{word},Cordoned")).highlight(highlight),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     history::time,
     output::{Format, Streams},
     question::{self, Asking},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// Show lost members and the time their workloads took to recover.
@@ -125,7 +125,7 @@ fn render(outages: &Vec<Outage>, paint: Paint) -> String {
         };
         let back = match outage.back_ms {
             Some(back) => Cell::new(time(back)),
-            None => Cell::new("not yet").mood(Mood::Warning),
+            None => Cell::new("not yet").highlight(Highlight::Warning),
         };
         let cells = vec![
             Cell::new(time(outage.time_ms)),

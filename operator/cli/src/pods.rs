@@ -13,7 +13,7 @@ use crate::{
     inspect::{Inspector, Selection},
     output::{Format, Streams},
     prose::{ago, clean},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// List the pods of a workload in all its hosts, also in clusters of other owners.
@@ -182,10 +182,10 @@ fn render_pods(listing: &Listing<PodRow>, now: Timestamp, paint: Paint) -> Strin
             Cell::new(clean(member)),
             Cell::new(clean(&row.name)),
             Cell::new(format!("{}/{}", row.ready, row.containers)),
-            Cell::new(clean(&row.status)).mood(if is_well {
-                Mood::Neutral
+            Cell::new(clean(&row.status)).highlight(if is_well {
+                Highlight::Neutral
             } else {
-                Mood::Warning
+                Highlight::Warning
             }),
             Cell::new(row.restarts),
             age(&row.created, now),
@@ -207,15 +207,15 @@ fn render_events(listing: &Listing<EventRow>, now: Timestamp, paint: Paint) -> S
         "MESSAGE",
     ]);
     for InMember { member, row } in &listing.items {
-        let mood = if row.type_ == "Normal" {
-            Mood::Neutral
+        let highlight = if row.type_ == "Normal" {
+            Highlight::Neutral
         } else {
-            Mood::Warning
+            Highlight::Warning
         };
         let cells = vec![
             age(&row.last_seen, now),
             Cell::new(clean(member)),
-            Cell::new(clean(&row.type_)).mood(mood),
+            Cell::new(clean(&row.type_)).highlight(highlight),
             Cell::new(clean(&row.reason)),
             Cell::new(clean(&row.object)),
             Cell::new(row.count),

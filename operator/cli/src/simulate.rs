@@ -19,7 +19,7 @@ use crate::{
     prose::{clean, count, wrap},
     question::{self, Asking},
     status::Safety,
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 const EXIT_CODES: &str = "Exit codes: 1 if a workload would not run as specified, or the quorum would be lost. For the other \
@@ -167,12 +167,12 @@ fn workloads(simulation: &Simulation) -> Table {
 
 fn headline(simulation: &Simulation, paint: Paint) -> String {
     let (safety, words) = verdict(simulation);
-    let (mood, label) = match safety {
-        Safety::Safe => (Mood::Good, "SAFE"),
-        Safety::AtRisk => (Mood::Warning, "AT RISK"),
-        Safety::Failing => (Mood::Bad, "FAILS"),
+    let (highlight, label) = match safety {
+        Safety::Safe => (Highlight::Good, "SAFE"),
+        Safety::AtRisk => (Highlight::Warning, "AT RISK"),
+        Safety::Failing => (Highlight::Bad, "FAILS"),
     };
-    paint.text(mood, &format!("{label}: {words}")) + "\n"
+    paint.text(highlight, &format!("{label}: {words}")) + "\n"
 }
 
 /// The safety of the workloads after the simulated change, and a sentence that sums it up.
@@ -230,7 +230,7 @@ fn moves(difference: &Difference) -> Option<String> {
 fn missing(difference: &Difference) -> Cell {
     match difference.missing {
         0 => Cell::new(0),
-        missing => Cell::new(missing).mood(Mood::Bad),
+        missing => Cell::new(missing).highlight(Highlight::Bad),
     }
 }
 
@@ -253,12 +253,12 @@ fn survives(difference: &Difference) -> Cell {
     if before == then {
         return Cell::new(kind(then));
     }
-    let mood = if then < before {
-        Mood::Warning
+    let highlight = if then < before {
+        Highlight::Warning
     } else {
-        Mood::Good
+        Highlight::Good
     };
-    Cell::new(format!("{}→{}", kind(before), kind(then))).mood(mood)
+    Cell::new(format!("{}→{}", kind(before), kind(then))).highlight(highlight)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub(crate) enum Paint {
 
 /// The judgement that a piece of text expresses, which decides its colour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Mood {
+pub(crate) enum Highlight {
     #[default]
     Neutral,
     Good,
@@ -24,13 +24,13 @@ pub(crate) enum Mood {
 }
 
 impl Paint {
-    pub(crate) fn text(self, mood: Mood, text: &str) -> String {
-        let code = match (self, mood) {
-            (Self::Plain, _) | (Self::Ansi, Mood::Neutral) => return text.to_owned(),
-            (Self::Ansi, Mood::Good) => "32",
-            (Self::Ansi, Mood::Warning) => "33",
-            (Self::Ansi, Mood::Bad) => "31",
-            (Self::Ansi, Mood::Faint) => "2",
+    pub(crate) fn text(self, highlight: Highlight, text: &str) -> String {
+        let code = match (self, highlight) {
+            (Self::Plain, _) | (Self::Ansi, Highlight::Neutral) => return text.to_owned(),
+            (Self::Ansi, Highlight::Good) => "32",
+            (Self::Ansi, Highlight::Warning) => "33",
+            (Self::Ansi, Highlight::Bad) => "31",
+            (Self::Ansi, Highlight::Faint) => "2",
         };
         format!("\u{1b}[{code}m{text}\u{1b}[0m")
     }
@@ -40,7 +40,7 @@ impl Paint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Cell {
     text: String,
-    mood: Mood,
+    highlight: Highlight,
 }
 
 impl Cell {
@@ -51,17 +51,17 @@ impl Cell {
     pub(crate) fn new(text: impl ToString) -> Self {
         Self {
             text: text.to_string(),
-            mood: Mood::Neutral,
+            highlight: Highlight::Neutral,
         }
     }
 
     /// A dash where there is no value, so that it does not look as if the column were cut off.
     pub(crate) fn or_dash(text: Option<impl ToString>) -> Self {
-        text.map_or_else(|| Self::new("-").mood(Mood::Faint), Self::new)
+        text.map_or_else(|| Self::new("-").highlight(Highlight::Faint), Self::new)
     }
 
-    pub(crate) fn mood(mut self, mood: Mood) -> Self {
-        self.mood = mood;
+    pub(crate) fn highlight(mut self, highlight: Highlight) -> Self {
+        self.highlight = highlight;
         self
     }
 }
@@ -114,7 +114,7 @@ fn line(cells: &[Cell], widths: &[usize], paint: Paint) -> String {
     for (cell, width) in cells.iter().zip(widths) {
         if !cell.text.is_empty() {
             line.push_str(&" ".repeat(gap));
-            line.push_str(&paint.text(cell.mood, &cell.text));
+            line.push_str(&paint.text(cell.highlight, &cell.text));
             gap = 0;
         }
         gap += width - cell.text.chars().count() + 3;

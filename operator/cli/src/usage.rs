@@ -19,7 +19,7 @@ use crate::{
     output::{Format, Streams},
     prose::clean,
     question::{self, Asking},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// Show what guests used in the members that have prices.
@@ -167,10 +167,10 @@ fn render(lines: &[Line], paint: Paint) -> String {
     ]);
     for line in lines {
         let hours = |quantity: f64| format!("{quantity:.2} h");
-        let mood = if line.check == ABOVE_CEILING {
-            Mood::Bad
+        let highlight = if line.check == ABOVE_CEILING {
+            Highlight::Bad
         } else {
-            Mood::Neutral
+            Highlight::Neutral
         };
         let cells = vec![
             Cell::new(&line.tenant),
@@ -180,7 +180,7 @@ fn render(lines: &[Line], paint: Paint) -> String {
             Cell::new(hours(line.metered)),
             Cell::or_dash(line.ceiling.map(hours)),
             Cell::new(format!("{:.2}", line.cost)),
-            Cell::new(line.check).mood(mood),
+            Cell::new(line.check).highlight(highlight),
         ];
         table.row(cells, String::new());
     }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     failure::Failure,
     prose::{clean, wrap},
-    table::{Mood, Paint},
+    table::{Highlight, Paint},
 };
 
 /// The width of the text beside the verdict.
@@ -63,9 +63,9 @@ impl Line {
 
     pub(super) fn render(&self, paint: Paint) -> String {
         let verdict = match self.result {
-            Verdict::Passed => paint.text(Mood::Good, "ok  "),
-            Verdict::Warning => paint.text(Mood::Warning, "WARN"),
-            Verdict::Failed => paint.text(Mood::Bad, "FAIL"),
+            Verdict::Passed => paint.text(Highlight::Good, "ok  "),
+            Verdict::Warning => paint.text(Highlight::Warning, "WARN"),
+            Verdict::Failed => paint.text(Highlight::Bad, "FAIL"),
         };
         let remedy = self
             .remedy

@@ -15,7 +15,7 @@ use crate::{
     parsers::duration,
     prose::clean,
     request::Workload,
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
 };
 
 /// A rollout may take days, and polls outlast the restarts of an API server.
@@ -157,16 +157,16 @@ fn render(rollout: &RolloutStatus, paint: Paint) -> String {
     };
     let mut table = Table::new(&["MEMBER", "REVISION", "STATE", "GATE"]);
     for host in &rollout.hosts {
-        let mood = match host.state {
-            RolloutHostState::Passed => Mood::Good,
-            RolloutHostState::Inconclusive => Mood::Warning,
-            RolloutHostState::Failed | RolloutHostState::Lost => Mood::Bad,
-            _ => Mood::Neutral,
+        let highlight = match host.state {
+            RolloutHostState::Passed => Highlight::Good,
+            RolloutHostState::Inconclusive => Highlight::Warning,
+            RolloutHostState::Failed | RolloutHostState::Lost => Highlight::Bad,
+            _ => Highlight::Neutral,
         };
         let cells = vec![
             Cell::new(clean(&host.member)),
             Cell::new(host.revision),
-            Cell::new(format!("{:?}", host.state)).mood(mood),
+            Cell::new(format!("{:?}", host.state)).highlight(highlight),
             Cell::or_dash((!host.gate.is_empty()).then(|| clean(&host.gate))),
         ];
         table.row(cells, String::new());

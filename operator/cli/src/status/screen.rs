@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     prose::{ago, count, wrap},
-    table::{Cell, Mood, Paint, Table},
+    table::{Cell, Highlight, Paint, Table},
     vote::describe,
 };
 
@@ -64,12 +64,12 @@ fn requests(row: &FederationRow) -> String {
 }
 
 fn verdict(report: &Report, paint: Paint) -> String {
-    let (word, mood) = match report.safety {
-        Safety::Safe => ("SAFE", Mood::Good),
-        Safety::AtRisk => ("AT RISK", Mood::Warning),
-        Safety::Failing => ("FAILING", Mood::Bad),
+    let (word, highlight) = match report.safety {
+        Safety::Safe => ("SAFE", Highlight::Good),
+        Safety::AtRisk => ("AT RISK", Highlight::Warning),
+        Safety::Failing => ("FAILING", Highlight::Bad),
     };
-    let word = paint.text(mood, word);
+    let word = paint.text(highlight, word);
     if report.findings.is_empty() {
         let told = match report.workloads.len() {
             0 if report.federation.hosting > 0 => {
@@ -106,10 +106,10 @@ fn verdict(report: &Report, paint: Paint) -> String {
 
 fn federation(row: &FederationRow, paint: Paint) -> String {
     let quorum = match row.quorum {
-        Some(Quorum::Healthy) => paint.text(Mood::Good, "Healthy"),
-        Some(Quorum::Degraded) => paint.text(Mood::Warning, "Degraded"),
-        Some(Quorum::Lost) => paint.text(Mood::Bad, "Lost"),
-        None => paint.text(Mood::Warning, "Unknown"),
+        Some(Quorum::Healthy) => paint.text(Highlight::Good, "Healthy"),
+        Some(Quorum::Degraded) => paint.text(Highlight::Warning, "Degraded"),
+        Some(Quorum::Lost) => paint.text(Highlight::Bad, "Lost"),
+        None => paint.text(Highlight::Warning, "Unknown"),
     };
     let voters: Vec<String> = row
         .voters
@@ -177,13 +177,13 @@ fn this_member(row: &FederationRow, paint: Paint) -> String {
 }
 
 pub(crate) fn lease(lease: Option<Lease>, paint: Paint) -> String {
-    let (word, mood) = match lease {
-        Some(Lease::Held) => ("Held", Mood::Good),
-        Some(Lease::Lost) => ("Lost", Mood::Bad),
-        Some(Lease::Revoked) => ("Revoked", Mood::Faint),
-        None => ("Unknown", Mood::Warning),
+    let (word, highlight) = match lease {
+        Some(Lease::Held) => ("Held", Highlight::Good),
+        Some(Lease::Lost) => ("Lost", Highlight::Bad),
+        Some(Lease::Revoked) => ("Revoked", Highlight::Faint),
+        None => ("Unknown", Highlight::Warning),
     };
-    paint.text(mood, word)
+    paint.text(highlight, word)
 }
 
 fn members(counts: &MemberCounts, lost: &[LostMember], now: Timestamp, paint: Paint) -> String {
@@ -203,13 +203,16 @@ fn members(counts: &MemberCounts, lost: &[LostMember], now: Timestamp, paint: Pa
     let mut parts = vec![format!("{held} held")];
     if !lost.is_empty() {
         let lost = format!("{} lost ({})", lost.len(), lost.join(", "));
-        parts.push(paint.text(Mood::Bad, &lost));
+        parts.push(paint.text(Highlight::Bad, &lost));
     }
     if *unknown > 0 {
-        parts.push(paint.text(Mood::Warning, &format!("{unknown} without a report yet")));
+        parts.push(paint.text(
+            Highlight::Warning,
+            &format!("{unknown} without a report yet"),
+        ));
     }
     if *revoked > 0 {
-        parts.push(paint.text(Mood::Faint, &format!("{revoked} revoked")));
+        parts.push(paint.text(Highlight::Faint, &format!("{revoked} revoked")));
     }
     field("Members", &parts.join(", "))
 }
@@ -226,7 +229,7 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
         let cells = vec![
             Cell::new(&row.namespace),
             Cell::new(&row.name),
-            Cell::new(row.ready).mood(readiness(row)),
+            Cell::new(row.ready).highlight(readiness(row)),
             Cell::new(row.desired),
             Cell::or_dash(hosts(row)),
             survival(row),
@@ -276,8 +279,12 @@ fn remarks(row: &WorkloadRow, paint: Paint) -> String {
         .collect()
 }
 
-fn readiness(row: &WorkloadRow) -> Mood {
-    if row.healthy { Mood::Good } else { Mood::Bad }
+fn readiness(row: &WorkloadRow) -> Highlight {
+    if row.healthy {
+        Highlight::Good
+    } else {
+        Highlight::Bad
+    }
 }
 
 fn hosts(row: &WorkloadRow) -> Option<String> {
@@ -300,10 +307,10 @@ fn hosts(row: &WorkloadRow) -> Option<String> {
 }
 
 fn survival(row: &WorkloadRow) -> Cell {
-    let mood = match row.survives {
-        None | Some(Survives::Nothing) => Mood::Warning,
+    let highlight = match row.survives {
+        None | Some(Survives::Nothing) => Highlight::Warning,
         Some(Survives::Cluster | Survives::Region | Survives::Provider | Survives::Owner) => {
-            Mood::Neutral
+            Highlight::Neutral
         }
     };
     let data = if row.protected == Some(false) {
@@ -324,7 +331,7 @@ fn survival(row: &WorkloadRow) -> Cell {
         Some(Fencing::Sidecar) => " (fencing: Sidecar)",
         Some(Fencing::None) | None => "",
     };
-    Cell::or_dash(survives.map(|survives| survives + fencing)).mood(mood)
+    Cell::or_dash(survives.map(|survives| survives + fencing)).highlight(highlight)
 }
 
 /// Why a workload is not healthy: its condition, then the hosts that are not ready, or the members
@@ -398,7 +405,7 @@ fn rollout(row: &WorkloadRow, paint: Paint) -> String {
 fn faint(lines: &str, paint: Paint) -> String {
     let painted = lines
         .lines()
-        .map(|line| paint.text(Mood::Faint, line) + "\n");
+        .map(|line| paint.text(Highlight::Faint, line) + "\n");
     painted.collect()
 }
 
