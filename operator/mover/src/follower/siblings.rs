@@ -59,7 +59,7 @@ enum Progress {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Question {
+enum SiblingRequest {
     /// Asks whether the mover is a follower that waits for a round.
     IsIdle,
     /// Asks the mover to join the round. The answer says whether the mover joined.
@@ -187,7 +187,7 @@ impl Siblings {
         let movers = self.all()?;
         let mut others = self.others(&movers);
         for other in &mut others {
-            while !other.ask::<bool>(&Question::IsIdle)? {}
+            while !other.ask::<bool>(&SiblingRequest::IsIdle)? {}
         }
         let round = Round {
             id: Id::random(),
@@ -198,7 +198,7 @@ impl Siblings {
         self.reach(round.id, RoundStep::Begun);
         let begun = others.iter_mut().try_for_each(|other| {
             ensure!(
-                other.ask::<bool>(&Question::Begin(round.clone()))?,
+                other.ask::<bool>(&SiblingRequest::Begin(round.clone()))?,
                 "{} has restarted",
                 other.title()
             );
@@ -229,7 +229,7 @@ impl Siblings {
         let mut furthest = RoundStep::Stored;
         for mut other in self.others(&movers) {
             loop {
-                match other.ask(&Question::Progress(round.id, RoundStep::Stored))? {
+                match other.ask(&SiblingRequest::Progress(round.id, RoundStep::Stored))? {
                     Progress::At(step) if step < RoundStep::Stored => {}
                     Progress::At(step) => break furthest = furthest.max(step),
                     Progress::Failed(failure) => return Ok(Verdict::Void(failure.into_error())),
@@ -250,7 +250,7 @@ impl Siblings {
     pub(crate) fn is_new_set(&self) -> Result<bool> {
         let mut has_data = false;
         for mut other in self.others(&self.all()?) {
-            let answer: SiblingRecord = other.ask(&Question::Recall(self.own.clone()))?;
+            let answer: SiblingRecord = other.ask(&SiblingRequest::Recall(self.own.clone()))?;
             if answer.had_part {
                 return Ok(false);
             }
@@ -267,7 +267,7 @@ impl Siblings {
             .into_iter()
             .partition(|mover| *mover == self.own || known.contains(mover));
         for mut other in self.others(&new) {
-            let answer = other.ask::<SiblingRecord>(&Question::Recall(self.own.clone()));
+            let answer = other.ask::<SiblingRecord>(&SiblingRequest::Recall(self.own.clone()));
             if answer.is_ok_and(|answer| answer.has_data) {
                 movers.push(other.address);
             }
@@ -283,12 +283,12 @@ impl Siblings {
             // The timeout is long, because a sibling asks again only after it has sent all its
             // files. The link's keepalives detect a sibling that is gone.
             match link.receive(crate::follower::transfer::CALL_PATIENCE)?.0 {
-                Question::IsIdle => link.send(&self.await_idle(), &[])?,
-                Question::Begin(round) => link.send(&self.accept(round), &[])?,
-                Question::Progress(round, step) => {
+                SiblingRequest::IsIdle => link.send(&self.await_idle(), &[])?,
+                SiblingRequest::Begin(round) => link.send(&self.accept(round), &[])?,
+                SiblingRequest::Progress(round, step) => {
                     link.send(&self.await_step(round, step)?, &[])?;
                 }
-                Question::Recall(mover) => {
+                SiblingRequest::Recall(mover) => {
                     let state = state::load(&self.paths.store)?;
                     let answer = SiblingRecord {
                         has_data: state.identity.is_some(),
@@ -350,7 +350,7 @@ impl Sibling<'_> {
         format!("the mover {}", host.trim_end_matches("-local"))
     }
 
-    fn ask<T: DeserializeOwned>(&mut self, question: &Question) -> Result<T> {
+    fn ask<T: DeserializeOwned>(&mut self, question: &SiblingRequest) -> Result<T> {
         let mut exchange = || {
             let link = match self.link.take() {
                 Some(link) => link,
@@ -441,7 +441,7 @@ impl<'a> RoundParticipant<'a> {
         let (_, round, began) = self.round.context("a sibling needs a round")?;
         let other = &mut self.others[other];
         loop {
-            match other.ask(&Question::Progress(round, step))? {
+            match other.ask(&SiblingRequest::Progress(round, step))? {
                 Progress::At(reached) if reached >= step => return Ok(None),
                 Progress::RidesWith(leader) => return Ok(Some(leader)),
                 Progress::Failed(failure) => return Err(failure.into_error()),
