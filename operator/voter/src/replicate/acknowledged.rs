@@ -39,14 +39,13 @@ impl Acknowledged {
             .filter(|it| it.term == term)
     }
 
-    /// Stores `receipt` unless a later receipt of the same term is stored, because responses may
-    /// arrive out of order.
+    /// Stores `receipt` unless a later receipt is stored, because responses may arrive out of
+    /// order.
     pub(super) fn note(&self, voter: NodeId, receipt: Receipt) {
-        if self
-            .by(voter, receipt.term)
-            .is_none_or(|before| receipt.entry > before.entry)
-        {
-            self.0.lock().insert(voter, receipt);
+        let mut receipts = self.0.lock();
+        let stored = receipts.entry(voter).or_insert(receipt);
+        if (receipt.term, receipt.entry) > (stored.term, stored.entry) {
+            *stored = receipt;
         }
     }
 }
@@ -94,5 +93,29 @@ impl Receipts {
         tag.as_ref()
             .first_chunk()
             .map_or(0, |it| u64::from_be_bytes(*it))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::engine::LeaderId, *};
+
+    #[test]
+    fn a_late_response_does_not_replace_a_later_receipt() {
+        let voter = NodeId(2);
+        let acknowledged = Acknowledged::default();
+        for (term, index) in [(3, 5), (4, 9), (4, 8), (3, 6)] {
+            let entry = LogId::new(LeaderId { term, node_id: 1 }, index);
+            acknowledged.note(
+                voter,
+                Receipt {
+                    term,
+                    entry,
+                    tag: 0,
+                },
+            );
+        }
+        let kept = acknowledged.by(voter, 4).map(|it| it.entry.index());
+        assert_eq!(kept, Some(9));
     }
 }
