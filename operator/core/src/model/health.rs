@@ -289,17 +289,8 @@ pub fn report(
         desired = desired.saturating_add(wanted);
     }
     PlacementReport {
-        epoch,
-        generation,
-        phase: worst.0,
         ready,
         runs: objects.iter().filter_map(|it| it.object).any(kinds::runs),
-        endpoints: None,
-        is_failing: false,
-        uncaptured: None,
-        unprepared: None,
-        copy: None,
-        rollout: None,
         rolls_out: objects
             .iter()
             .filter_map(|it| it.object)
@@ -308,6 +299,7 @@ pub fn report(
         scaled_by,
         message: bounded(&worst.1),
         causes: cause.into_iter().filter(|it| *it != Cause::Other).collect(),
+        ..PlacementReport::new(epoch, generation, worst.0)
     }
 }
 

@@ -96,6 +96,30 @@ pub enum Uncaptured {
 }
 
 impl PlacementReport {
+    /// A report of a placement that may run, without ready replicas or details.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(epoch: Epoch, generation: Generation, phase: PlacementPhase) -> Self {
+        Self {
+            epoch,
+            generation,
+            phase,
+            ready: 0,
+            runs: true,
+            rolls_out: false,
+            desired: None,
+            scaled_by: None,
+            message: String::new(),
+            causes: BTreeSet::new(),
+            endpoints: None,
+            copy: None,
+            rollout: None,
+            is_failing: false,
+            uncaptured: None,
+            unprepared: None,
+        }
+    }
+
     /// Whether the host reports this cause.
     #[must_use]
     pub fn has_cause(&self, cause: Cause) -> bool {

@@ -210,22 +210,8 @@ impl Federation {
             return;
         };
         let report = PlacementReport {
-            epoch: row.epoch,
-            generation: self.state.workloads[key].generation,
-            phase,
             ready: row.share.total(),
-            runs: true,
-            endpoints: None,
-            is_failing: false,
-            uncaptured: None,
-            unprepared: None,
-            causes: [].into(),
-            copy: None,
-            rollout: None,
-            rolls_out: false,
-            desired: None,
-            scaled_by: None,
-            message: String::new(),
+            ..PlacementReport::new(row.epoch, self.state.workloads[key].generation, phase)
         };
         self.reports.insert(key.clone(), member, report.into());
     }

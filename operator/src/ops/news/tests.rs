@@ -34,22 +34,8 @@ fn removing(epoch: u64) -> HostStanding {
 
 fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostStanding {
     let report = PlacementReport {
-        epoch: host.epoch,
-        generation: Generation(5),
-        phase,
-        ready: 0,
-        runs: true,
-        endpoints: None,
-        is_failing: false,
-        uncaptured: None,
-        unprepared: None,
-        causes: [].into(),
-        copy: None,
-        rollout: None,
-        rolls_out: false,
-        desired: None,
-        scaled_by: None,
         message: message.to_owned(),
+        ..PlacementReport::new(host.epoch, Generation(5), phase)
     };
     HostStanding {
         report: Some(report),

@@ -544,22 +544,10 @@ mod tests {
     fn a_member_reports_only_about_what_it_has_and_in_few_words() {
         let long = "x".repeat(2 * MAX_MESSAGE_CHARACTERS);
         let report = PlacementReport {
-            epoch: Epoch(1),
-            generation: Generation(1),
-            phase: PlacementPhase::Ready,
             ready: 1,
-            runs: true,
-            endpoints: None,
-            is_failing: false,
-            uncaptured: None,
-            unprepared: None,
-            causes: [].into(),
-            copy: None,
-            rollout: None,
-            rolls_out: false,
-            desired: None,
             scaled_by: Some(long.clone()),
             message: long,
+            ..PlacementReport::new(Epoch(1), Generation(1), PlacementPhase::Ready)
         };
         let [ready, elsewhere, unknown] = ["acme/shop/a", "acme/shop/b", "acme/shop/c"]
             .map(|key| key.parse::<WorkloadKey>().unwrap());

@@ -84,22 +84,8 @@ mod tests {
         };
         let absent = |phase, epoch, ready| {
             let report = PlacementReport {
-                epoch: Epoch(epoch),
-                generation: Generation(3),
-                phase,
                 ready,
-                runs: true,
-                endpoints: None,
-                is_failing: false,
-                uncaptured: None,
-                unprepared: None,
-                causes: [].into(),
-                copy: None,
-                rollout: None,
-                rolls_out: false,
-                desired: None,
-                scaled_by: None,
-                message: String::new(),
+                ..PlacementReport::new(Epoch(epoch), Generation(3), phase)
             };
             let absent = placement.absent_pods(&report).into_iter();
             let words = absent.map(|(pod, count)| format!("{count} × {}", pod.resources));

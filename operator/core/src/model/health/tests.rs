@@ -412,22 +412,10 @@ fn a_placement_is_as_good_as_its_worst_object() {
         )
     };
     let expected = |phase, ready, runs, message: &str| PlacementReport {
-        epoch: Epoch(7),
-        generation: Generation(5),
-        phase,
         ready,
         runs,
-        endpoints: None,
-        is_failing: false,
-        uncaptured: None,
-        unprepared: None,
-        causes: [].into(),
-        copy: None,
-        rollout: None,
-        rolls_out: false,
-        desired: None,
-        scaled_by: None,
         message: message.into(),
+        ..PlacementReport::new(Epoch(7), Generation(5), phase)
     };
     let (a, b) = ("Deployment.apps/a", "Deployment.apps/b");
     assert_eq!(

@@ -32,26 +32,18 @@ impl Hosts {
         let report = |(member, epoch): (&MemberName, Epoch)| {
             let refuses = self.refusing.contains(member.as_str());
             let report = PlacementReport {
-                epoch,
-                generation: state.workloads[&key].generation,
-                phase: if refuses {
-                    PlacementPhase::Refused
-                } else {
-                    PlacementPhase::Ready
-                },
                 ready: u32::from(!refuses),
                 runs: !refuses || self.still_runs,
-                endpoints: None,
-                is_failing: false,
-                uncaptured: None,
-                unprepared: None,
-                causes: [].into(),
-                copy: None,
-                rollout: None,
-                rolls_out: false,
-                desired: None,
-                scaled_by: None,
                 message: "port 30080 is taken".into(),
+                ..PlacementReport::new(
+                    epoch,
+                    state.workloads[&key].generation,
+                    if refuses {
+                        PlacementPhase::Refused
+                    } else {
+                        PlacementPhase::Ready
+                    },
+                )
             };
             (key.clone(), member.clone(), Arc::new(report))
         };

@@ -22,22 +22,8 @@ type Host = (&'static str, u32, bool, Option<(u32, PlacementPhase)>);
 fn workload(hosts: &[Host], diagnosis: Diagnosis) -> OwnedWorkload {
     let row = |(name, replicas, lease_held, report): &Host| {
         let report = report.map(|(ready, phase)| PlacementReport {
-            epoch: Epoch(9),
-            generation: Generation(5),
-            phase,
             ready,
-            runs: true,
-            endpoints: None,
-            is_failing: false,
-            uncaptured: None,
-            unprepared: None,
-            causes: [].into(),
-            copy: None,
-            rollout: None,
-            rolls_out: false,
-            desired: None,
-            scaled_by: None,
-            message: String::new(),
+            ..PlacementReport::new(Epoch(9), Generation(5), phase)
         });
         let standing = HostStanding {
             replicas: *replicas,

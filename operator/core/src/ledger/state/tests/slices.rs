@@ -85,22 +85,8 @@ impl Soft {
 
 fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementReport> {
     let report = PlacementReport {
-        epoch,
-        generation,
-        phase: PlacementPhase::Applied,
         ready,
-        runs: true,
-        endpoints: None,
-        is_failing: false,
-        uncaptured: None,
-        unprepared: None,
-        causes: [].into(),
-        copy: None,
-        rollout: None,
-        rolls_out: false,
-        desired: None,
-        scaled_by: None,
-        message: String::new(),
+        ..PlacementReport::new(epoch, generation, PlacementPhase::Applied)
     };
     report.into()
 }
