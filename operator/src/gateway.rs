@@ -50,6 +50,9 @@ use crate::{
     settings::gateway::GatewayArguments,
 };
 
+/// A new connection to a `Single` without a pod waits this long, which outlasts a planned move.
+const HELD_FOR: Duration = Duration::from_secs(20);
+
 /// How long it accepts connections after SIGTERM, until kube-proxy and load balancers have dropped
 /// this pod.
 const DEREGISTRATION: Duration = Duration::from_secs(10);
@@ -70,7 +73,7 @@ pub async fn run(
         bind(arguments.admin_port).await?,
     );
     let registry = Registry::new();
-    let router = Arc::new(Router::new(&registry)?);
+    let router = Arc::new(Router::new(&registry, HELD_FOR)?);
     let (readiness, ready) = watch::channel(Readiness::waiting_for("its key and its tables"));
     let admin = Admin::new(&registry, ready, watch::channel(None).1);
     let stop = CancellationToken::new();

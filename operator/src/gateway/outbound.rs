@@ -43,9 +43,7 @@ const MAX_OUTSIDERS: usize = 16_384;
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A new connection to a `Single` without a pod waits this long, which outlasts a planned move. It
-/// calls the host again at this interval.
-const HELD_FOR: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 20 });
+/// The interval at which a held connection calls the host again.
 const CALL_AGAIN: Duration = Duration::from_millis(250);
 
 /// The least time between two warnings of one listener.
@@ -237,7 +235,7 @@ impl ListenerTarget {
             && is_single
             && let Ok(_held) = self.slot.held.try_acquire()
         {
-            reached = Box::pin(timeout(HELD_FOR, self.hold(&pod, client)))
+            reached = Box::pin(timeout(self.router.held_for, self.hold(&pod, client)))
                 .await
                 .ok()
                 .flatten();

@@ -41,6 +41,8 @@ pub(super) struct Router {
     /// The pods of this cluster; `None` while only tenants may call.
     pub(super) callers: watch::Sender<Option<Callers>>,
     pub(super) metrics: Metrics,
+    /// The longest wait of a new connection to a `Single` without a pod.
+    pub(super) held_for: Duration,
     connections: Arc<Semaphore>,
 }
 
@@ -100,12 +102,13 @@ impl Slot {
 }
 
 impl Router {
-    pub(super) fn new(registry: &Registry) -> prometheus::Result<Self> {
+    pub(super) fn new(registry: &Registry, held_for: Duration) -> prometheus::Result<Self> {
         Ok(Self {
             identity: watch::Sender::new(None),
             tenants: Mutex::default(),
             callers: watch::Sender::new(None),
             metrics: Metrics::register(registry)?,
+            held_for,
             connections: Semaphore::new(MAX_CONNECTIONS as usize).into(),
         })
     }

@@ -24,7 +24,7 @@ struct Node {
 impl Node {
     fn start(number: u8, seeds: &[u8]) -> Self {
         let ip = IpAddr::from([127, 0, 1, number]);
-        let router = Arc::new(Router::new(&Registry::new()).unwrap());
+        let router = Arc::new(Router::new(&Registry::new(), Duration::from_secs(1)).unwrap());
         router
             .identity
             .send_replace(Some(Identity::new(seeds).unwrap().into()));
