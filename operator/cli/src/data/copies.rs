@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use clap::Args;
-use hanse_crds::DataStatus;
+use hanse_crds::{CopyState, DataStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
 use serde::Serialize;
@@ -52,13 +52,23 @@ pub(crate) async fn copies(
     streams.answer(&rows(data), asked.output, |rows, paint| render(rows, paint))
 }
 
+fn kind_of(state: CopyState) -> &'static str {
+    match state {
+        CopyState::Pending => "Pending",
+        CopyState::Current => "Current",
+        CopyState::Behind => "Behind",
+        CopyState::Diverged => "Diverged",
+        CopyState::Lost => "Lost",
+    }
+}
+
 fn rows(data: &DataStatus) -> Vec<Row<'_>> {
     let mut rows = Vec::new();
     for copy in &data.copies {
         rows.push(Row {
             as_of: copy.as_of.as_ref(),
             member: &copy.member,
-            kind: format!("{:?}", copy.state),
+            kind: kind_of(copy.state).to_owned(),
             files: None,
             bytes_per_day: copy.bytes_per_day,
         });
