@@ -22,6 +22,9 @@
 //!
 //! Definitions come from [`all`], never from a type's own `crd()`: only `all` gives them the form
 //! that is installed (see [`manifest`]).
+//!
+//! An item with `#[doc(hidden)]` is public only for Hanse's other crates, or as a path of an
+//! earlier release.
 #![warn(missing_docs)]
 #![allow(
     unreachable_pub,

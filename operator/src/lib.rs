@@ -5,6 +5,9 @@
 //! - [`fence`]: the container that ends a pod whose lease is over.
 //! - [`gateway`]: the process that forwards connections to Services in other members.
 //! - [`enter`], [`run`]: how a cluster becomes a member, and how the modules are connected.
+//!
+//! An item with `#[doc(hidden)]` is public only for Hanse's other crates, or as a path of an
+//! earlier release.
 
 pub mod enter;
 pub mod fence;

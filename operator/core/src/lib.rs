@@ -17,6 +17,9 @@
 //! | `query` | questions from the CLI |
 //!
 //! Paths leave out the layer: [`state`] is `ledger/state.rs`.
+//!
+//! An item with `#[doc(hidden)]` is public only for Hanse's other crates, or as a path of an
+//! earlier release.
 
 #![warn(missing_docs)]
 
