@@ -7,7 +7,10 @@ mod restore;
 mod take_over;
 
 use clap::Args;
-use hanse_core::workload::{GroupKind, Source, WorkloadSpec};
+use hanse_core::{
+    fields,
+    workload::{GroupKind, Source, WorkloadSpec},
+};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::{
     Api, Client,
@@ -321,7 +324,7 @@ async fn has_snapshots(client: &Client, claim: &Value) -> bool {
         return false;
     };
     let is_default =
-        |class: &Value, annotation: &str| class["metadata"]["annotations"][annotation] == "true";
+        |class: &Value, annotation: &str| fields::annotation(class, annotation) == Some("true");
     let named = &claim["spec"]["storageClassName"];
     let mut storage_classes = storage_classes.iter().map(|class| json!(class));
     let used = storage_classes.find(|class| {

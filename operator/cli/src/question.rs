@@ -11,7 +11,7 @@
 use std::{fmt::Debug, slice, time::Duration};
 
 use clap::Args;
-use hanse_core::{inquiry::Answer, workload::SEAL_ANNOTATION};
+use hanse_core::{fields, inquiry::Answer, workload::SEAL_ANNOTATION};
 use hanse_crds::{
     Inspection, InspectionSpec, Question,
     names::{
@@ -179,9 +179,9 @@ fn has_secrets(question: &Question) -> bool {
     let lists = objects
         .iter()
         .filter_map(|it| it["spec"]["manifests"].as_array());
-    lists.flatten().any(|it| {
-        it["kind"] == "Secret" || it["metadata"]["annotations"][SEAL_ANNOTATION] == "true"
-    })
+    lists
+        .flatten()
+        .any(|it| it["kind"] == "Secret" || fields::annotation(it, SEAL_ANNOTATION) == Some("true"))
 }
 
 fn request(question: &Question) -> ConfigMap {

@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures::future::join_all;
+use hanse_core::fields;
 use hanse_crds::{FederatedWorkloadSpec, FederatedWorkloadStatus, PlacementState, TrafficRoute};
 use serde::Serialize;
 use serde_json::Value;
@@ -42,7 +43,7 @@ fn ports_of(route: &TrafficRoute, manifests: &[Value]) -> Vec<u16> {
     }
     let service = manifests
         .iter()
-        .find(|object| object["kind"] == "Service" && object["metadata"]["name"] == route.to.name);
+        .find(|object| object["kind"] == "Service" && fields::name(object) == route.to.name);
     let ports = service
         .and_then(|service| service["spec"]["ports"].as_array())
         .into_iter()

@@ -28,6 +28,12 @@ pub fn name(object: &Value) -> &str {
     text(object, "/metadata/name")
 }
 
+/// Whether the deletion of an object has begun.
+#[must_use]
+pub fn is_deleting(object: &Value) -> bool {
+    object["metadata"]["deletionTimestamp"].is_string()
+}
+
 /// The value of an object's label.
 #[must_use]
 pub fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {

@@ -208,7 +208,7 @@ pub struct Observed<'a> {
 }
 
 fn is_unbound(claim: &Value) -> bool {
-    claim["status"]["phase"] == "Pending" && claim["metadata"]["deletionTimestamp"].is_null()
+    claim["status"]["phase"] == "Pending" && !fields::is_deleting(claim)
 }
 
 /// The report of a placement of this share with these objects.

@@ -2,6 +2,7 @@
 //! waits forever, and a pod that the owner names.
 
 use hanse_core::{
+    fields,
     health::{
         Health, cannot_stop, has_outdated_pods, is_stuck_for_long, labels_of_pods,
         stuck_in_database, stuck_in_set,
@@ -119,7 +120,7 @@ impl Restarts<'_> {
         match scope
             .pods
             .iter()
-            .find(|pod| pod["metadata"]["name"] == asked.name)
+            .find(|pod| fields::name(pod) == asked.name)
         {
             Some(pod) => self.delete(pod, "its owner asked for a restart").await,
             None => Ok(()),

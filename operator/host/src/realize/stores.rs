@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hanse_core::{
     data::{add_pull_secret, leave_users_to_cluster, pulling_accounts},
+    fields,
     id::WorkloadKey,
 };
 use hanse_operator_member::{
@@ -71,7 +72,7 @@ impl Stores<'_> {
                 Err(error) if error.is_transient() => return Err(error),
                 found => found.ok().flatten().map(|account| account.data),
             };
-            let wanted = accounts.iter().find(|it| it["metadata"]["name"] == name);
+            let wanted = accounts.iter().find(|it| fields::name(it) == name);
             let lists = wanted
                 .into_iter()
                 .chain(&live)

@@ -9,6 +9,7 @@ use hanse_core::{
     data::Role,
     failsafe::PROMISE,
     fence::FIRST_ANSWER_WITHIN,
+    fields,
     id::{Epoch, WorkloadKey},
     lease::stopped_after,
     mutation::{Mutation, is_on},
@@ -154,9 +155,7 @@ impl Tenures<'_> {
             .flat_map(|pod| running_fences(pod, key))
             .collect();
         // A pod on a dead node stays terminating, and Kubernetes has given it up.
-        let staying = pods
-            .iter()
-            .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+        let staying = pods.iter().filter(|pod| !fields::is_deleting(pod));
         let named = staying
             .flat_map(|pod| running_fences(pod, key))
             .flatten()

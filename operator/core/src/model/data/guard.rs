@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     id::WorkloadKey,
-    model::fields::items,
+    model::fields::{self, items},
     workload::{
         GroupKind, PAUSED_ANNOTATION, STORE_VOLUME, WorkloadSpec, has_pods_to_spare, is_paused,
     },
@@ -240,7 +240,7 @@ pub fn waits_for_a_node(pods: &[Value]) -> bool {
             pod["status"]["phase"].as_str(),
             Some("Succeeded" | "Failed")
         );
-        pod["metadata"]["labels"][DATA_LABEL].is_null() && !has_ended
+        fields::label(pod, DATA_LABEL).is_none() && !has_ended
     };
     let is_unschedulable = |pod: &Value| {
         let mut conditions = items(pod, "/status/conditions");

@@ -34,13 +34,13 @@ impl<'a> Users<'a> {
         let claims: Vec<_> = claim_names(&mover["spec"]["template"]).collect();
         let mut users: Vec<_> = pods
             .iter()
-            .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null())
+            .filter(|pod| !fields::is_deleting(pod))
             .filter(|pod| claim_names(pod).any(|claim| claims.contains(&claim)))
             .collect();
         users.sort_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
         let (movers, mut application): (Vec<_>, Vec<_>) = users
             .into_iter()
-            .partition(|pod| !pod["metadata"]["labels"][DATA_LABEL].is_null());
+            .partition(|pod| fields::label(pod, DATA_LABEL).is_some());
         application.retain(|pod| node_of(pod).is_some());
         Self {
             application,

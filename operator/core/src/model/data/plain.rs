@@ -14,6 +14,7 @@ use super::{
     routing::{CLOSED, REJECT},
 };
 use crate::{
+    fields,
     id::WorkloadKey,
     workload::{GroupKind, PAUSED_ANNOTATION, STOP_ANNOTATION, STORE_VOLUME, is_fence},
 };
@@ -108,7 +109,7 @@ pub(super) fn database_patch(cluster: &Value, workload: &WorkloadKey) -> Value {
     if spec["backup"].is_null() && spec["plugins"].is_null() {
         patch["metadata"]["annotations"][SKIP_ARCHIVING] = Value::Null;
     }
-    if !cluster["metadata"]["annotations"][EVICTABLE].is_null() {
+    if fields::annotation(cluster, EVICTABLE).is_some() {
         patch["metadata"]["annotations"][EVICTABLE] = Value::Null;
         patch["spec"]["enablePDB"] = json!(true);
     }

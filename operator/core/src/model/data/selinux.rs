@@ -7,7 +7,11 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{driver::object_at, mover::DATA_NODE_LABEL};
-use crate::{id::WorkloadKey, model::fields::items, workload::GroupKind};
+use crate::{
+    id::WorkloadKey,
+    model::fields::{self, items},
+    workload::GroupKind,
+};
 
 /// The categories of a level are `c0` to `c1023`.
 const HALF_OF_THE_CATEGORIES: u16 = 512;
@@ -34,7 +38,7 @@ pub fn share_selinux_level(object: &mut Value, workload: &WorkloadKey) {
 pub(crate) fn share_level_in(pod: &mut Value, workload: &WorkloadKey) {
     let has_level =
         |holder: &Value| !holder["securityContext"]["seLinuxOptions"]["level"].is_null();
-    if pod["metadata"]["labels"][DATA_NODE_LABEL].is_null()
+    if fields::label(pod, DATA_NODE_LABEL).is_none()
         || has_level(&pod["spec"])
         || items(pod, "/spec/containers").any(has_level)
     {

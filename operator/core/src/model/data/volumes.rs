@@ -11,6 +11,7 @@ use super::{
     sets::{Claim, MAX_CLAIMS, MAX_SETS, VolumeSet},
 };
 use crate::{
+    fields,
     id::WorkloadKey,
     workload::{
         Consistency, Manifest, Retention, STOP_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION, WorkloadSpec,
@@ -158,7 +159,7 @@ fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
 /// next promotion, which must not wait for a new pod.
 pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     let discard = orders.discard.map(|epoch| epoch.0.to_string());
-    if object["kind"] == "Secret" && object["metadata"]["name"] == object_name(site.key) {
+    if object["kind"] == "Secret" && fields::name(object) == object_name(site.key) {
         let consents = [
             ("adopt", orders.adopt.map(|epoch| epoch.0.to_string())),
             ("expect", orders.expects_data.then(|| "true".to_owned())),

@@ -6,7 +6,7 @@ use cronexpr::jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    fields::{holds, items, number, text},
+    fields::{holds, is_deleting, items, number, text},
     pods_say,
 };
 
@@ -61,7 +61,7 @@ pub fn stuck_in_set<'a>(set: &Value, pods: &'a [Value], now: i64) -> Option<&'a 
     // its successor.
     if !has_outdated_pods(set)
         || updated.iter().any(|pod| !holds(pod, "Ready"))
-        || outdated.iter().any(|pod| is_terminating(pod))
+        || outdated.iter().any(|pod| is_deleting(pod))
     {
         return None;
     }
@@ -136,11 +136,7 @@ fn is_controlled_by(pod: &Value, object: &Value) -> bool {
 }
 
 fn is_unready(pod: &Value) -> bool {
-    !holds(pod, "Ready") && !is_terminating(pod)
-}
-
-fn is_terminating(pod: &Value) -> bool {
-    pod["metadata"]["deletionTimestamp"].is_string()
+    !holds(pod, "Ready") && !is_deleting(pod)
 }
 
 fn has_fault(pod: &Value) -> bool {

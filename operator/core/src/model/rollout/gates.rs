@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Reading;
 use crate::{
-    model::fields::{items, text},
+    model::fields::{self, items, text},
     workload::{HttpGate, PrometheusGate},
 };
 
@@ -111,7 +111,7 @@ impl HttpGate {
             |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
         let serves = selects(service, pod)
             && items(pod, "/status/conditions").any(is_ready)
-            && pod["metadata"]["deletionTimestamp"].is_null();
+            && !fields::is_deleting(pod);
         let port = items(service, "/spec/ports").find(|port| port["port"] == self.port)?;
         pod_port(port, pod).filter(|_| serves)
     }

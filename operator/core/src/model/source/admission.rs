@@ -10,7 +10,7 @@ use crate::{
     data::{DATA_LABEL, Guard, leave_users_in_pod, name_pull_secret, share_level_in},
     id::{PublicKey, WorkloadKey},
     limits::NamespaceLimits,
-    model::fields::{items, text},
+    model::fields::{self, items, text},
     workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
 };
 
@@ -220,7 +220,7 @@ impl Admission {
     #[doc(hidden)]
     #[must_use]
     pub fn is_trial(pod: &Value) -> bool {
-        !pod["metadata"]["labels"][TEST_LABEL].is_null()
+        fields::label(pod, TEST_LABEL).is_some()
     }
 
     /// A pod with the labels and the settings of `object`'s pods, and without their programs and

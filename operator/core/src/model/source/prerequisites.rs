@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{
     json::Json,
-    model::fields::text,
+    model::fields::{self, text},
     workload::{GroupKind, ManifestId, WorkloadSpec},
 };
 
@@ -124,7 +124,7 @@ impl Classes {
     /// Adds a class of this cluster. A class's own name wins over the alias of another class.
     pub fn add(&mut self, kind: &str, class: &Value) {
         let name = text(class, "/metadata/name");
-        let aliases = class["metadata"]["annotations"][ALIASES_ANNOTATION].as_str();
+        let aliases = fields::annotation(class, ALIASES_ANNOTATION);
         for alias in aliases.into_iter().flat_map(|list| list.split(',')) {
             let entry = self.0.entry((kind.to_owned(), alias.trim().to_owned()));
             entry.or_insert_with(|| name.to_owned());

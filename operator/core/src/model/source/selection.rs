@@ -18,7 +18,7 @@ use crate::{
     health::{self, Health},
     isolation::APPLIER,
     json::Json,
-    model::fields::{items, text},
+    model::fields::{self, items, text},
     workload::{GroupKind, Manifest, ManifestId, STOP_ANNOTATION, Source, references},
 };
 
@@ -132,7 +132,7 @@ impl Capture {
         let current = self
             .secrets
             .iter()
-            .find(|secret| secret["metadata"]["name"] == name);
+            .find(|secret| fields::name(secret) == name);
         earlier.zip(current).is_some_and(|(earlier, current)| {
             let values = Value::from(&earlier.object()["data"]);
             values
@@ -190,13 +190,13 @@ impl Source {
     pub fn excludes(&self, object: &Value) -> bool {
         let mut excluded = self.exclude.iter().filter_map(|it| it.split_once('/'));
         excluded.any(|(kind, name)| {
-            kind.eq_ignore_ascii_case(text(object, "/kind")) && object["metadata"]["name"] == name
+            kind.eq_ignore_ascii_case(text(object, "/kind")) && fields::name(object) == name
         })
     }
 }
 
 fn id_of(object: &Value) -> ManifestId {
-    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let name = fields::name(object);
     ManifestId {
         group_kind: GroupKind::of(object),
         name: name.to_owned(),
@@ -456,7 +456,7 @@ impl Selection {
             // The operator has left out the custom objects that own pods or claims.
             if id.group_kind.stop().is_none()
                 && !self.is_database(live)
-                && live["metadata"]["annotations"][STOP_ANNOTATION].is_null()
+                && fields::annotation(live, STOP_ANNOTATION).is_none()
             {
                 annotate(STOP_ANNOTATION, "None".to_owned());
             }

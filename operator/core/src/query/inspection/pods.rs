@@ -106,7 +106,7 @@ fn statuses(pod: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn status(pod: &Value) -> String {
-    if pod["metadata"]["deletionTimestamp"].is_string() {
+    if fields::is_deleting(pod) {
         return "Terminating".to_owned();
     }
     let reason = |container: &Value| {

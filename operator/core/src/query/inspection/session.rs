@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     id::{Digest, MemberName, PrivateKey},
-    model::fields::{items, text},
+    model::fields::{self, items, text},
 };
 
 /// The name in the certificate of each session.
@@ -117,7 +117,7 @@ impl PodCredentials {
 }
 
 fn is_running(pod: &Value) -> bool {
-    pod["status"]["phase"] == "Running" && pod["metadata"]["deletionTimestamp"].is_null()
+    pod["status"]["phase"] == "Running" && !fields::is_deleting(pod)
 }
 
 /// The first running pod that `service` selects.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
+    fields,
     id::{MemberName, WorkloadKey},
     workload::{Manifest, REFERENCE_ANNOTATION},
 };
@@ -50,9 +51,7 @@ impl Shareable {
         let captured = self.captured.lock();
         let secrets = captured.get(&(workload.namespace.to_string(), workload.name.to_string()))?;
         let mut secrets = secrets.iter();
-        secrets
-            .find(|secret| secret["metadata"]["name"] == name)
-            .cloned()
+        secrets.find(|secret| fields::name(secret) == name).cloned()
     }
 
     /// `reference` with the type and the values of its object here; `None` if there is no such

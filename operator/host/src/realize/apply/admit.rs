@@ -136,9 +136,7 @@ impl Round<'_> {
                     built.shared = true;
                     return;
                 }
-                None if built.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION]
-                    .is_string() =>
-                {
+                None if fields::annotation(&built.object, TEMPLATE_CLAIM_ANNOTATION).is_some() => {
                     built.shared = true;
                     return;
                 }
@@ -161,7 +159,7 @@ impl Round<'_> {
         owner: Option<&WorkloadKey>,
     ) -> bool {
         let is_copy = found.annotations().contains_key(REFERENCE_ANNOTATION);
-        built.object["metadata"]["annotations"][REFERENCE_ANNOTATION].is_string()
+        fields::annotation(&built.object, REFERENCE_ANNOTATION).is_some()
             && match owner {
                 Some(other) => {
                     is_copy
@@ -180,7 +178,7 @@ impl Round<'_> {
         found: &DynamicObject,
         owner: Option<&WorkloadKey>,
     ) -> bool {
-        let is_named = built.object["metadata"]["annotations"][SHARED_ANNOTATION].is_string();
+        let is_named = fields::annotation(&built.object, SHARED_ANNOTATION).is_some();
         match owner {
             Some(other) => {
                 (is_named || found.annotations().contains_key(SHARED_ANNOTATION))

@@ -68,7 +68,7 @@ pub(crate) fn running(selector: &str) -> ListParams {
 
 /// The address of a pod that is not terminating. The operator calls no pod with `hostNetwork`.
 pub(crate) fn address_of(pod: &Value) -> Option<IpAddr> {
-    if !pod["metadata"]["deletionTimestamp"].is_null() || pod["spec"]["hostNetwork"] == true {
+    if fields::is_deleting(pod) || pod["spec"]["hostNetwork"] == true {
         return None;
     }
     pod["status"]["podIP"].as_str()?.parse().ok()

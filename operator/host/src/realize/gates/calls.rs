@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hanse_core::{
+    fields,
     id::WorkloadKey,
     rollout::Reading,
     workload::{HttpGate, PrometheusGate},
@@ -67,7 +68,7 @@ impl Gates<'_> {
         let mut calls = Vec::new();
         for gate in gates {
             let is_named = |object: &&Value| {
-                object["kind"] == "Service" && object["metadata"]["name"] == gate.service
+                object["kind"] == "Service" && fields::name(object) == gate.service
             };
             let Some(service) = objects.iter().find(is_named) else {
                 continue;

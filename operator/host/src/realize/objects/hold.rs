@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, ops::ControlFlow};
 
 use hanse_core::{
+    fields,
     id::WorkloadKey,
     source::{Admission, HELD, Hold, RELEASED_ANNOTATION, is_wake_due},
     workload::GroupKind,
@@ -82,10 +83,7 @@ impl HoldClient<'_> {
         };
         let mut pods = self.running_pods().await?;
         pods.retain(|pod| self.hold.covers(pod) || is_task(pod));
-        for pod in pods
-            .iter()
-            .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null())
-        {
+        for pod in pods.iter().filter(|pod| !fields::is_deleting(pod)) {
             self.objects
                 .delete_pod(pod, Actor::of(self.cluster))
                 .await?;

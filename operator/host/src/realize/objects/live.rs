@@ -294,7 +294,7 @@ impl ObjectCache {
         }
         match health::end(value) {
             // A task that is being removed was forgotten on purpose.
-            Some(_) if value["metadata"]["deletionTimestamp"].is_string() => None,
+            Some(_) if fields::is_deleting(value) => None,
             Some(end) => {
                 let manifest = fields::annotation(value, names::MANIFEST_ANNOTATION);
                 // A task from an older operator gets its hash when it is applied again.

@@ -1,6 +1,9 @@
 //! Stops an object in the way that its kind allows: by scaling, suspending or deleting it.
 
-use hanse_core::workload::{ScalePath, Stop};
+use hanse_core::{
+    fields,
+    workload::{ScalePath, Stop},
+};
 use hanse_operator_member::cluster::CallError;
 use kube::api::DynamicObject;
 use serde_json::Value;
@@ -105,7 +108,7 @@ pub(crate) fn is_stopped(live: &Value, how: Stop, scale: &ScalePath) -> bool {
     match how {
         Stop::Scale => scale.of(live).is_some_and(|count| *count == 0),
         Stop::Suspend => live["spec"]["suspend"] == true && active(live).next().is_none(),
-        Stop::Delete => live["metadata"]["deletionTimestamp"].is_string(),
+        Stop::Delete => fields::is_deleting(live),
         Stop::Nothing => true,
     }
 }

@@ -3,6 +3,7 @@
 
 use hanse_core::{
     data::admitted_database_within,
+    fields,
     id::{OwnerName, WorkloadKey},
     source::{Admission, HOLD_LABEL},
     workload::GroupKind,
@@ -37,7 +38,7 @@ pub async fn with_additions(
     if GroupKind::of(new).is_database() {
         let fenced = sources.into_iter().filter(|(_, is_fenced)| *is_fenced);
         let mut databases = fenced.filter_map(|(observed, _)| observed.database);
-        let wanted = databases.find(|(id, _)| new["metadata"]["name"] == id.name);
+        let wanted = databases.find(|(id, _)| fields::name(new) == id.name);
         let limits = limits::read(client, namespace).await?;
         return Ok(admitted_database_within(
             &limits,

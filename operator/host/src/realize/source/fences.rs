@@ -333,8 +333,7 @@ async fn evict_next(
     outdated: &[&Value],
 ) -> Result<String, CallError> {
     let is_changing = |pod: &&Value| {
-        !pod["metadata"]["deletionTimestamp"].is_null()
-            || !is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
+        fields::is_deleting(pod) || !is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
     };
     if let Some(pod) = pods.iter().find(is_changing) {
         return Ok(format!("the restart waits for pod '{}'", fields::name(pod)));

@@ -275,7 +275,7 @@ impl Sources<'_> {
             let volumes = fields::items(&pod, "/spec/volumes");
             let volumes: Vec<_> = volumes.map(|volume| &volume["name"]).collect();
             if pod["metadata"]["generateName"] == prefix
-                && pod["metadata"]["deletionTimestamp"].is_null()
+                && !fields::is_deleting(&pod)
                 && !templates.iter().all(|name| volumes.contains(name))
             {
                 holder

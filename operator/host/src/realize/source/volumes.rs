@@ -7,6 +7,7 @@ use hanse_core::{
     cause::{Cause, Wait},
     command::Command,
     data::{DataDecision, Role, TEMPLATE_CLAIM_ANNOTATION, is_mover},
+    fields,
     id::WorkloadKey,
     source::{KnownClaims, LiveClaim},
 };
@@ -44,7 +45,7 @@ pub(super) fn make_no_deleted_claim(
 ) {
     let unwanted = built.objects.extract_if(.., |claim| {
         let name = &claim.id.name;
-        claim.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION].is_string()
+        fields::annotation(&claim.object, TEMPLATE_CLAIM_ANNOTATION).is_some()
             && live.get(name).is_none_or(|claim| claim.is_deleted)
             && (observed.runs || !observed.claims.may_make(name))
     });

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::templates::Templates;
 use crate::{
+    fields,
     json::Json,
     level::Level,
     workload::{Manifest, PARTS_ANNOTATION, Runs, STOP_ANNOTATION, SpecError, Stop, WorkloadSpec},
@@ -19,7 +20,7 @@ const MAX_TEMPLATES: usize = 32;
 /// Whether Kueue starts and stops this job.
 #[must_use]
 pub fn is_under_kueue(job: &Value) -> bool {
-    job["metadata"]["labels"][QUEUE_LABEL].is_string()
+    fields::label(job, QUEUE_LABEL).is_some()
 }
 
 impl WorkloadSpec {

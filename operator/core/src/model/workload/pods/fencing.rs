@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::{
+    fields,
     id::{PublicKey, WorkloadKey},
     workload::{GroupKind, Manifest, Mode, SpecError, Stop, WorkloadSpec},
 };
@@ -179,7 +180,7 @@ pub(crate) fn add_fences(
 /// Whether the mover pauses the pods of `object`, whose specification is at `pointer`.
 pub(crate) fn is_paused(object: &Value, pointer: &str) -> bool {
     let template = object.pointer(pointer.strip_suffix("/spec").unwrap_or_default());
-    template.is_some_and(|pod| pod["metadata"]["annotations"][PAUSED_ANNOTATION] == "true")
+    template.is_some_and(|pod| fields::annotation(pod, PAUSED_ANNOTATION) == Some("true"))
 }
 
 fn mount_store(fence: &mut Value, volume: &Value) {

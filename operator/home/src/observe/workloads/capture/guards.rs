@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
+    fields,
     id::MemberName,
     source::{Capture, Selection},
     watermark::Watermark,
@@ -141,7 +142,7 @@ impl Candidate<'_> {
                 || spec
                     .manifests
                     .iter()
-                    .any(|it| it["kind"] == kind && it["metadata"]["name"] == name)
+                    .any(|it| it["kind"] == kind && fields::name(it) == name)
         };
         let missing = self.selection.missing();
         let named = missing
