@@ -82,6 +82,14 @@ async fn a_deletion_returns_the_application_only_to_a_source_with_its_password()
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn a_promotion_after_a_new_install_does_not_cost_the_password() -> Result<()> {
+    let report = Box::pin(data::admin::cases::promotion_after_a_new_install()).await?;
+    assert_eq!(report.failures, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
 async fn a_rollback_after_a_restore_does_not_cost_the_password() -> Result<()> {
     let report = Box::pin(data::admin::cases::rollback_to_a_new_install()).await?;
     assert_eq!(report.failures, [""; 0]);

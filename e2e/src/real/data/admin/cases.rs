@@ -175,6 +175,35 @@ pub async fn deletion_after_a_new_install() -> Result<Report> {
     admin.end().await
 }
 
+/// A new install replaces the password, and the administrator promotes the follower before any
+/// repair. The commands in the status have to protect the application again.
+pub async fn promotion_after_a_new_install() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    let limited = Shape {
+        storage: stateful_set(false),
+        has_limits: true,
+        is_fenced: false,
+        ..OWN
+    };
+    for (name, shape) in [("own", OWN), ("guest", GUEST), ("limited", limited)] {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
+    let round = admin.work(async |release, fleet| {
+        release.take_turn(fleet, &[Step::Install]).await?;
+        release.write(fleet).await?;
+        release.reinstall(fleet).await?;
+        let promote = format!(
+            "kubectl hanse promote {0}/{0} {1} --yes",
+            release.name,
+            release.follower()
+        );
+        release.run(fleet, release.source, &promote).await?;
+        release.judge(fleet).await
+    });
+    Box::pin(round).await?;
+    admin.end().await
+}
+
 /// A restore overwrites the password of a new install, and a later `helm rollback` brings that
 /// password back. The application has to keep the password of its data.
 pub async fn rollback_to_a_new_install() -> Result<Report> {

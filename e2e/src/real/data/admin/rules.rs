@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -54,11 +54,13 @@ const BARE_VERB: &str = "kubectl hanse federate";
 /// The verbs that ask for a confirmation.
 const CONFIRMED: [&str; 4] = [" accept-loss ", " erase ", " promote ", " resync "];
 
-/// The command that an administrator who wants the present primary would take from a message.
+/// The command that an administrator who wants the present primary and the present source would
+/// take from a message. A take-over is a command for another cluster than the source.
 fn remedy_in(message: &str) -> Option<String> {
     let quoted = message.split('`').skip(1).step_by(2);
     let commands: Vec<_> = quoted
         .filter(|text| text.starts_with("kubectl ") && *text != BARE_VERB)
+        .filter(|command| !command.ends_with(" --take-over"))
         .filter(|command| READING.iter().all(|verb| !command.contains(verb)))
         .collect();
     let gives_up_the_other =
@@ -293,7 +295,8 @@ impl Release {
         obstacle: impl AsyncFn(&Self) -> Result<Option<String>>,
     ) -> Result<()> {
         let mut last = String::new();
-        for _ in 0..=MAX_REMEDIES {
+        let mut remedies = 0;
+        loop {
             let mut advice = Advice::default();
             let command = await_condition("no obstacle is left", within, async || {
                 let Some(message) = obstacle(self).await? else {
@@ -307,6 +310,11 @@ impl Release {
             let Some(command) = command else {
                 return Ok(());
             };
+            ensure!(
+                remedies < MAX_REMEDIES,
+                "{MAX_REMEDIES} commands have not helped: {last}"
+            );
+            remedies += 1;
             self.remark(&last);
             let ended = timeout(within, self.run(fleet, self.source, &command)).await;
             if let Err(error) =
@@ -322,7 +330,6 @@ impl Release {
                 self.repair_control(fleet).await?;
             }
         }
-        bail!("{MAX_REMEDIES} commands have not helped: {last}")
     }
 
     /// Waits until the workload is gone. With `allows_remedies`, the status may name commands for
@@ -398,6 +405,8 @@ mod tests {
             remedy_in(budget).as_deref(),
             Some("kubectl -n a delete pod b")
         );
+        let elsewhere = "after `kubectl hanse federate b -n a --take-over` in riga";
+        assert_eq!(remedy_in(elsewhere), None);
         assert_eq!(remedy_in("see `kubectl hanse copies a/b`"), None);
         assert_eq!(remedy_in("or run `kubectl hanse federate` again"), None);
     }

@@ -509,7 +509,7 @@ impl Release {
 
     /// The new release generates another password, and may have empty claims. So the status has to
     /// lead back to the former release.
-    async fn reinstall(&mut self, fleet: &RealFleet) -> Result<()> {
+    pub(super) async fn reinstall(&mut self, fleet: &RealFleet) -> Result<()> {
         let copy = self.rely_on_copy(fleet).await?;
         // The default wait of Helm 4 takes an object that it has not seen yet for deleted, and may
         // end while a claim is still terminating.
