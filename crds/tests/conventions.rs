@@ -21,7 +21,8 @@ const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 const NONE: [String; 0] = [];
 
-/// What is copied into objects of other kinds: these may have any fields, and values of any type.
+/// The fields that are copied into objects of other kinds. They may have any fields of their own,
+/// and values of any type.
 const PARTS_OF_OTHERS: [&str; 2] = [
     "FederatedWorkload.spec.overrides[].merge",
     "FederatedWorkload.spec.overrides[].patch[].value",

@@ -38,7 +38,7 @@ pub enum BinariesError {
     /// The build succeeded without one of the programs.
     #[error("cargo built no program called {name}")]
     Absent {
-        /// Which one.
+        /// The name of the missing program.
         name: &'static str,
     },
 }

@@ -22,7 +22,7 @@ pub enum ProcessError {
     /// It did not start.
     #[error("failed to start {name}")]
     Start {
-        /// What it is called.
+        /// The name of the process.
         name: String,
         /// Why not.
         source: io::Error,
@@ -30,7 +30,7 @@ pub enum ProcessError {
     /// Waiting for its end failed.
     #[error("failed to wait for the end of {name}")]
     Wait {
-        /// What it is called.
+        /// The name of the process.
         name: String,
         /// Why not.
         source: io::Error,
@@ -38,7 +38,7 @@ pub enum ProcessError {
     /// It ended unexpectedly.
     #[error("{name} ended unexpectedly with {status}; its log {log} ends with:\n{tail}")]
     Ended {
-        /// What it is called.
+        /// The name of the process.
         name: String,
         /// How.
         status: ExitStatus,

@@ -32,11 +32,12 @@ pub(crate) struct Finished {
     pub(crate) tail: String,
 }
 
-/// What is shown of a build, and how its progress is read from its standard error.
+/// The labels of a build's progress display, and the rule that reads its progress from its standard
+/// error.
 pub(crate) struct Steps<'a> {
-    /// What the build does, such as `Building the operator`.
+    /// The title of the build, such as `Building the operator`.
     pub(crate) title: &'a str,
-    /// What is counted, in the plural.
+    /// The name of the counted items, in the plural, such as `modules`.
     pub(crate) unit: &'a str,
     /// How many of them there are at most, if that is known.
     pub(crate) total: Option<usize>,

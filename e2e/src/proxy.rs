@@ -44,7 +44,7 @@ pub enum Direction {
     Backward,
 }
 
-/// What happens to bytes in one direction.
+/// The proxy's treatment of the bytes in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
     /// They arrive.

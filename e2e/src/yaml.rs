@@ -1,6 +1,6 @@
 //! Manifests as a user writes them, each in one line of YAML.
 
-/// What the pods run.
+/// The container image that the pods run.
 pub const IMAGE: &str = "registry.k8s.io/pause:3.10";
 
 /// A Deployment of the pause image with this many replicas. Its label `app` is its name.

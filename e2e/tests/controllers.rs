@@ -332,7 +332,7 @@ async fn a_workload_is_not_ready_in_the_middle_of_a_rollout(fleet: &Fleet) -> Re
     fleet.apply_yaml(HOME, &set("db:1")).await?;
     fleet.await_ready(HOME, "db", "rollout").await?;
     fleet.apply_yaml(HOME, &set("db:2")).await?;
-    // What a script does: it must not return before the rollout is over.
+    // Wait as a script would: `kubectl wait` must not return before the rollout is over.
     fleet
         .kubectl(
             HOME,

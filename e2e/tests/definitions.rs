@@ -265,7 +265,7 @@ async fn agree_on_descriptions(fleet: &Fleet) -> Result<()> {
     Ok(())
 }
 
-/// What is just allowed, and what is just not.
+/// Descriptions of a member that are just within the limits, or just beyond them.
 fn descriptions() -> Vec<Attributes> {
     let described = |change: &dyn Fn(&mut Attributes)| {
         let mut attributes = Attributes::default();

@@ -164,7 +164,7 @@ async fn an_uncordoned_member_takes_placements_again(fleet: &Fleet) -> Result<()
     fleet
         .await_shares("it is everywhere again", &EACH, &all)
         .await?;
-    // What runs well elsewhere does not come back by itself.
+    // Replicas that run well elsewhere do not return to bergen just because it is uncordoned.
     let web = fleet.shares(&WEB).await?;
     ensure!(!web.contains_key("bergen"), "it came back: {web:?}");
     Ok(())
@@ -174,7 +174,7 @@ async fn what_left_moves_back_after_a_while(fleet: &Fleet) -> Result<()> {
     let soon = serde_json::json!({"spec": {"failover": {"failback": {"after": "2s"}}}});
     fleet.patch_workload("lubeck", &WEB, &soon).await?;
     await_condition("bergen has its part again", SOON, async || {
-        // What leaves another member is ready in bergen before, so bergen is read last.
+        // A replica is ready in bergen before it leaves another member, so bergen is read last.
         let mut ready = fleet.ready_shares(&WEB).await?;
         let last = fleet.ready_shares(&WEB).await?;
         ready.extend(last.into_iter().filter(|(member, _)| member == "bergen"));
@@ -237,7 +237,7 @@ async fn a_revoked_member_is_replaced_and_told_so(fleet: &Fleet) -> Result<()> {
     Ok(())
 }
 
-/// What a command of the CLI answers. It has to succeed.
+/// Runs a command of the CLI and returns its standard output. The command has to succeed.
 async fn run(fleet: &Fleet, member: &str, arguments: &[&str]) -> Result<String> {
     let output = fleet.cli(member, arguments)?.output().await?;
     ensure!(

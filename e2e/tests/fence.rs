@@ -139,7 +139,8 @@ async fn await_host(fleet: &Fleet, not: Option<&str>) -> Result<String> {
     host.context("a member was found")
 }
 
-/// What the host wrote into the pods for their fence, with the real address of its operator.
+/// The environment variables that the host gave the pods' fence container, with the real address of
+/// the host's operator.
 async fn settings(fleet: &Fleet, host: &str) -> Result<Settings> {
     let deployments: Api<Deployment> = Api::namespaced(fleet.client(host)?, "shop");
     let deployment = json!(deployments.get("ledger").await?);
@@ -177,7 +178,7 @@ fn pod(operator: &Path, settings: &Settings, starts: &Path) -> Result<tokio::pro
         .context("failed to start a process namespace")
 }
 
-/// What the startup probe of the fence asks. An error with the reason if the pod may not run.
+/// Runs the check of the fence's startup probe. Fails with the reason if the pod may not run.
 async fn may_run(operator: &Path, settings: &Settings) -> Result<()> {
     let mut command = Command::new(operator);
     command

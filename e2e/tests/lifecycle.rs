@@ -95,7 +95,7 @@ async fn a_suspended_workload_keeps_its_objects_and_runs_nothing(fleet: &Fleet) 
     let running = workload("web", "stopped", "{}", &[&web, &report, &once]);
     fleet.apply_yaml(HOME, &running).await?;
     fleet.await_ready(HOME, "web", "stopped").await?;
-    // What is not divided is in one of them.
+    // The Pod and the `CronJob` are not divided: both are in the same single member.
     let hosts = fleet.values("pod/once", "stopped", NAME).await?;
     let [host] = hosts.keys().map(String::as_str).collect::<Vec<_>>()[..] else {
         bail!("the pod is in {hosts:?}");

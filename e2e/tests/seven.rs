@@ -58,7 +58,7 @@ async fn the_loss_of_a_provider_with_three_of_seven_voters_is_survived() -> Resu
     fleet.end().await
 }
 
-/// Those that run go on: nobody runs less than before.
+/// The four surviving members run all replicas, and none of them runs fewer than before.
 async fn everything_runs_in_the_others(fleet: &Fleet) -> Result<()> {
     await_condition("all replicas are ready in four members", SOON, async || {
         for member in LOST {

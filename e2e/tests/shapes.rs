@@ -75,7 +75,7 @@ const SHAPES: [Shape; 10] = [
     shape("namespace-per-app", "Divided", &[("Deployment/app", 3)]),
 ];
 
-/// What the platform's team prepares in each cluster: volumes.
+/// The storage class and the volume that the platform's team prepares in each cluster.
 const VOLUMES: &str = "
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -150,7 +150,7 @@ struct Charts {
     migrations: BTreeSet<String>,
 }
 
-/// What a member has of a chart, by kind and name.
+/// The objects of a chart in one member, by kind and name.
 type Objects = BTreeMap<String, Value>;
 
 impl Charts {
@@ -209,7 +209,7 @@ impl Charts {
         Ok(())
     }
 
-    /// What the members that run have of a chart.
+    /// The objects of a chart in each running member that has any.
     async fn found(&self, fleet: &Fleet, shape: &Shape) -> Result<BTreeMap<String, Objects>> {
         let members = fleet.running().map(async |member| {
             let objects = self.in_member(fleet, member, shape).await?;

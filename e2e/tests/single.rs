@@ -19,7 +19,7 @@ const FEED: Workload = Workload {
     name: "feed",
 };
 
-/// What riga lets others run.
+/// The hosting policy of riga: the kinds that every owner may run there.
 const POLICY: &str = "
 apiVersion: hanse.dev/v1alpha1
 kind: HostingPolicy

@@ -26,7 +26,7 @@ use hanse_core::{
 const BEGIN: &str = "<!-- derived: begin -->";
 const END: &str = "<!-- derived: end -->";
 
-/// What Kubernetes gives a pod that names no grace period.
+/// The termination grace period that Kubernetes gives a pod that names none.
 const DEFAULT_GRACE: Duration = Duration::from_secs(30);
 
 /// The constants that the times are computed from.
@@ -180,7 +180,7 @@ impl Constants {
     }
 }
 
-/// What happens, the shortest and the longest time after the loss, and why.
+/// A table row: an event, its shortest and longest time after the loss, and the reason for them.
 struct Derived(&'static str, (Duration, Duration), &'static str);
 
 impl Derived {

@@ -50,7 +50,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// What each of many took, and all of them.
+/// The latency of each commit, and the duration of the whole run.
 pub(super) struct Took {
     pub(super) each: Vec<Duration>,
     pub(super) all: Duration,

@@ -187,7 +187,7 @@ async fn join(
     light.buffer_unordered(JOIN_AT_ONCE).try_collect().await
 }
 
-/// What a process has used.
+/// The processor time and memory that a process has used.
 struct Used {
     seconds: f64,
     /// Without the pages of the program's file.

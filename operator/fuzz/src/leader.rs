@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::{Ledger, key};
 
-/// What a member can say.
+/// A message from a member to the leader.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Said {

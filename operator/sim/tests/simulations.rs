@@ -1,4 +1,4 @@
-//! What simulated federations go through, and that a broken promise would be noticed.
+//! Simulated federations keep their promises under faults, and a broken promise is noticed.
 //!
 //! Each test runs the binary, because a panic in an operator ends its process; the binary tells the
 //! seed first.

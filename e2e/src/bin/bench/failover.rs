@@ -69,7 +69,7 @@ pub(super) struct Arguments {
 enum Victim {
     /// One whose operator does not lead.
     Other,
-    /// The one whose operator leads.
+    /// The cluster whose operator leads.
     Leader,
 }
 
@@ -251,7 +251,7 @@ async fn fail_over(fleet: &mut Fleet, victim: Victim, fault: Fault) -> Result<Sa
     })
 }
 
-/// What a watch returned.
+/// An update from a watch on the victim's `Member`, on the workload or on a Deployment.
 enum News {
     Silent(bool),
     Decided(bool),
@@ -259,7 +259,7 @@ enum News {
     Runs(String, i32, i32),
 }
 
-/// What the watches returned last.
+/// The latest update from each watch.
 #[derive(Debug, Default)]
 struct Scene {
     silent: Option<bool>,

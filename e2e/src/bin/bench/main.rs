@@ -76,9 +76,9 @@ enum Bench {
     Protect(protect::Arguments),
     /// A random administrator on small Helm releases. Needs root, containerd and busybox.
     Admin(admin::Arguments),
-    /// What a plan costs.
+    /// The time that the planner takes for a plan.
     Planner(planner::Arguments),
-    /// What a decision costs.
+    /// The cost of the ledger: commits beside etcd's, the leases of many members, and a restart.
     Ledger(ledger::Arguments),
 }
 

@@ -57,7 +57,7 @@ pub(super) async fn start(name: &str, members: usize) -> Result<Fleet> {
     Ok(fleet)
 }
 
-/// What is applied in the home, and what arrives in the host.
+/// The path of a workload: it is applied in the home, and its object arrives in the host.
 pub(super) struct Path {
     home: Home,
     arrivals: Arrivals,

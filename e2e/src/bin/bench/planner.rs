@@ -93,7 +93,7 @@ struct Fleet {
     state: State,
     planner: Planner,
     index: u64,
-    /// What members have reported.
+    /// The capacity reports of the members.
     capacities: Capacities,
     /// Two specifications, each with another number of replicas in a second version.
     specs: [[Arc<WorkloadSpec>; 2]; 2],

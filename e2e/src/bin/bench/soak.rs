@@ -133,7 +133,8 @@ async fn pods(fleet: &Fleet) -> Result<Vec<String>> {
     Ok(all)
 }
 
-/// What the operators have counted.
+/// The operators' metrics: the highest ledger term, and the total numbers of surges and of
+/// failovers from lost members.
 struct Seen {
     term: f64,
     surges: f64,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::rounded;
 
-/// What the operators use while nothing happens, in the order of the members.
+/// The memory and processor use of the idle operators, in the order of the members.
 pub(super) struct AtRest {
     /// Anonymous resident memory, in MiB: without the pages of the program's file.
     pub(super) rss_mb: Vec<f64>,
@@ -37,7 +37,7 @@ impl AtRest {
     }
 }
 
-/// What a process has used.
+/// The memory and processor time that a process has used.
 struct Used {
     /// Anonymous resident memory: without the pages of the program's file.
     anonymous_mb: f64,

@@ -66,13 +66,13 @@ const TIME: i64 = 1_797_595_200;
 struct Federation {
     state: State,
     index: u64,
-    /// What hosts object to by now.
+    /// The observer's latest conclusions from the behaviour of the hosts.
     observations: Observations,
-    /// Who is silent by now.
+    /// The members that are currently silent.
     silent: BTreeSet<MemberName>,
-    /// Who is not heard yet.
+    /// The members that the leader has not heard yet.
     unheard: BTreeSet<MemberName>,
-    /// What members report of their capacity.
+    /// The capacity reports of the members.
     capacities: Capacities,
     /// Whose API servers are down by now.
     control_planes_down: BTreeSet<MemberName>,
@@ -257,7 +257,7 @@ impl Federation {
         changes
     }
 
-    /// What was found about [`WEB`].
+    /// Plans, and returns the reason why [`WEB`] is not wholly placed, if any, and its findings.
     fn found(&mut self) -> (Option<String>, Findings) {
         self.plan();
         found(&self.planner).remove(&WEB.parse().unwrap()).unwrap()
@@ -314,7 +314,8 @@ fn grants(row: &mut Member) -> &mut Vec<Grant> {
     Arc::make_mut(&mut row.grants)
 }
 
-/// What a planner found about each workload, whatever it numbers it by.
+/// For each workload, the reason why it is not wholly placed, if any, and its findings. The result
+/// does not depend on how the planner numbers shared findings.
 fn found(planner: &Planner) -> BTreeMap<WorkloadKey, (Option<String>, Findings)> {
     let diagnoses = planner.diagnoses().iter();
     let found = diagnoses.map(|(key, diagnosis)| {

@@ -51,7 +51,7 @@ const VOTER_SEED: u8 = 1;
 /// The seed of a key that is known as a voter's, and belongs to no member.
 const KNOWN_SEED: u8 = 9;
 
-/// What a caller sends to get no answer.
+/// The command of a join request that [`Echo`] never answers.
 const WAIT: &[u8] = b"wait";
 
 /// A service that returns to callers the key they proved, and keeps their streams open.

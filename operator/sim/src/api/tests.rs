@@ -1,4 +1,4 @@
-//! What the operator's own client sees of the API server.
+//! Tests of the simulated API server through the Kubernetes client that the operator uses.
 
 use std::time::Duration;
 

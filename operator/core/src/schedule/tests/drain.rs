@@ -1,4 +1,4 @@
-//! What leaves a member that its owner drains.
+//! Workloads leave a member that its owner drains.
 
 use super::{capacity::web, *};
 use crate::schedule::drain as progress;
@@ -22,7 +22,7 @@ impl Federation {
         self
     }
 
-    /// What is left on a member, in words.
+    /// The workloads that remain on a drained member, each with the reason, in words.
     fn left(&self, name: &str) -> String {
         let drain = progress(&self.state, self.soft(), &name.parse().unwrap()).unwrap();
         let left = drain.left.iter().map(|(key, why)| format!("{key} {why}"));
@@ -313,7 +313,7 @@ proptest! {
         let key: WorkloadKey = WEB.parse().unwrap();
         let mut federation = Federation::of(&names).with(Mode::Divided, Some(replicas));
         federation.step();
-        // What each runs and has reported ready.
+        // The number of replicas that each member runs and has reported ready.
         let mut serving = federation.shares();
         for (member, event) in events {
             let name = names[member];

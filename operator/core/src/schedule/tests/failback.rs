@@ -1,4 +1,5 @@
-//! What others took over moves back, in seconds of the leader's clock.
+//! Failback: replicas that other members took over move back to a member that has returned. Times
+//! are in seconds of the leader's clock.
 
 use super::{capacity::web, preference::labelled, *};
 use crate::workload::SurgeWhen;
@@ -36,7 +37,7 @@ impl Hosts {
         self
     }
 
-    /// What [`Federation::at`] says, after all have reported.
+    /// The plan from [`Federation::at`], after every host has reported on its placements.
     fn at(&mut self, second: u64) -> String {
         let keys: Vec<_> = self.federation.state.workloads.keys().cloned().collect();
         for key in keys {
@@ -222,7 +223,7 @@ proptest! {
                 2 => drop(hosts.slow.insert(name)),
                 _ => drop(hosts.slow.remove(name)),
             }
-            // Those that are not slow report all that they have.
+            // The members that are not slow report their whole share as ready.
             for (name, share) in hosts.federation.shares() {
                 if !hosts.slow.contains(name.as_str()) {
                     serving.insert(name, share);

@@ -119,7 +119,8 @@ impl Federation {
         federation
     }
 
-    /// What runs where once nothing is left to plan, and what is missing.
+    /// Plans until nothing changes, then lists for each workload its placements, the failure domain
+    /// whose loss it survives, and the reason if it is not wholly placed.
     fn rested(&mut self, second: u64) -> String {
         for second in second..second + 20 {
             if self.at(second).is_empty() {

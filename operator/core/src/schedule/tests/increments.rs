@@ -21,7 +21,7 @@ use crate::{
 
 const NAMES: [&str; 5] = ["acme-1", "acme-2", "beta-1", "gamma-1", "delta-1"];
 
-/// What happens between two plans.
+/// A change to the federation between two plans.
 #[derive(Debug, Clone, Copy)]
 struct Event {
     kind: u8,

@@ -56,7 +56,7 @@ fn the_parts_of_a_job_are_divided_and_only_those_of_a_lost_member_move() {
     assert_eq!(federation.step(), "");
     federation.lose("acme-1").step();
     assert_eq!(federation.parts_run(), "beta-1: 0 2 3; gamma-1: 1 4");
-    // Who comes back gets none: each has begun.
+    // A member that comes back gets no part, because every part has already begun elsewhere.
     federation.change("acme-1", |row| row.lease = Lease::Held { epoch: Epoch(99) });
     assert_eq!(federation.step(), "");
 }

@@ -1,4 +1,4 @@
-//! What less important workloads give up for one that has room nowhere.
+//! Preemption: less important workloads give up their room to a workload that fits nowhere.
 
 use super::{capacity::web, *};
 

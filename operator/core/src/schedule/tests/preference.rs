@@ -195,7 +195,7 @@ fn a_member_gets_its_least_also_if_others_are_preferred_and_never_more_than_its_
         federation.put_cores(9, bound(4)).settled(),
         "acme-1 4, acme-2 3, beta-1 2"
     );
-    // What is more than the most moves; a higher one draws nothing.
+    // Replicas above a member's maximum move away; raising the maximum does not bring them back.
     assert_eq!(
         federation.put_cores(9, bound(3)).settled(),
         "acme-1 3, acme-2 4, beta-1 2"
@@ -336,7 +336,7 @@ fn an_expression_about_a_member_rules_out_those_of_which_it_is_not_true_or_canno
         rules.cel = Some("member.owner == 'acme' && member.prices.cpu < 20000".to_owned());
     };
     assert_eq!(federation.put_cores(4, cel).settled(), "acme-2 4");
-    // Who meets the first part is not asked about the second.
+    // A member that meets the left side of `||` is eligible regardless of the right side.
     let cel = |rules: &mut PlacementRules| {
         rules.cel = Some("member.owner == 'beta' || member.prices.cpu < 20000".to_owned());
     };

@@ -54,7 +54,7 @@ impl Hosts {
         placed.chain(prepared).map(report).collect()
     }
 
-    /// What [`Federation::at`] says, after all have reported.
+    /// The plan from [`Federation::at`], after every host has reported on its placements.
     fn at(&mut self, second: u64) -> String {
         self.federation.reports = self.reports();
         self.federation.at(second)

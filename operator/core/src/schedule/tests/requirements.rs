@@ -1,4 +1,4 @@
-//! What a workload asks of its hosts, and what hosts keep away.
+//! The requirements of a workload on its hosts, and the taints that keep workloads off a host.
 
 use super::*;
 use crate::selector::{Effect, Expression, Operator, Taint, Toleration};
@@ -140,7 +140,7 @@ fn a_taint_keeps_away_what_does_not_tolerate_it_and_only_no_execute_drives_out()
         )
     );
     assert_eq!(federation.why_not("acme-2"), format!("Tainted: {why}"));
-    // What leaves because of a taint leaves for somewhere else, not for nowhere.
+    // A taint drives a workload out only if another member can host it.
     federation.change("acme-1", |row| {
         row.attributes.taints = gpu(Effect::NoExecute);
     });

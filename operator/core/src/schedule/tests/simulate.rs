@@ -1,4 +1,4 @@
-//! What would happen, in words.
+//! Simulations of a change to the federation, with their predicted effects in words.
 
 use super::{capacity::web, *};
 use crate::{price::Price, workload::Share};
@@ -9,7 +9,7 @@ impl Federation {
         simulate(&self.state, self.soft(), (&name, &owner), changes)
     }
 
-    /// What would change for [`WEB`], in words.
+    /// The simulated effects of `change` on [`WEB`] and on the quorum, in words.
     fn would(&self, change: Change) -> String {
         let mut simulation = self.simulate(&[change]).unwrap();
         let Some(difference) = simulation.workloads.remove(&WEB.parse().unwrap()) else {

@@ -36,7 +36,7 @@ impl Federation {
         self
     }
 
-    /// What runs where, after everything is done.
+    /// Applies plans until nothing changes, and returns each member's replicas in words.
     pub(super) fn settled(&mut self) -> String {
         while !self.step().is_empty() {}
         let shares = self.shares().into_iter();

@@ -153,7 +153,7 @@ fn the_whole_federation_adds_no_more_replicas_than_its_budget() {
         rows.contains("acme-1 4000, 2000 more (beta-1 is silent)"),
         "{rows}"
     );
-    // What is there stays, also with the budget used up.
+    // The surge replicas that are already placed stay, although the budget is used up.
     assert_eq!(federation.step(), "");
 }
 

@@ -103,7 +103,8 @@ fn who_has_no_second_host_is_told_which_domain_has_them_all() {
     );
 }
 
-/// What workloads would lack after the loss of a failure domain.
+/// The shortage of room that each workload would have after the loss of a failure domain, in words,
+/// by the workload's name.
 fn drilled(federation: &mut Federation) -> BTreeMap<String, String> {
     federation.state.index = federation.index;
     let soft = federation.soft();

@@ -1,4 +1,4 @@
-//! What runs and cannot be divided, beside replicas that are.
+//! Tasks that cannot be divided, such as a Job, in a workload whose replicas are divided.
 
 use super::*;
 use crate::workload::ManifestId;

@@ -20,7 +20,7 @@ impl Federation {
         self.put_objects(vec![web, db], PlacementRules::new(Mode::Divided));
     }
 
-    /// What each member runs of `db` and of `web`.
+    /// The replicas of `db` and of `web` in each member, such as `acme-1 3+2`.
     fn runs(&self) -> String {
         let rows = self.state.placements.rows(&WEB.parse().unwrap());
         let of = |row: &Placement, name: &str| row.share.of(&name.parse().unwrap());

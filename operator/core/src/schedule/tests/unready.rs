@@ -55,7 +55,7 @@ impl Hosts {
         }
     }
 
-    /// What [`Federation::at`] says, after all have reported.
+    /// The plan from [`Federation::at`], after every host has reported on its placements.
     fn at(&mut self, second: u64) -> String {
         self.report();
         self.federation.at(second)

@@ -13,7 +13,7 @@ fn slice(ledger: &Ledger) -> Slice {
     ledger.slice("two").unwrap()
 }
 
-/// What these members sign of the ledger, with the way to the assignment of `two`.
+/// A checkpoint of the ledger, signed by `signers`, with the path to the assignment of `two`.
 fn proof(ledger: &Ledger, signers: &[u8]) -> Proof {
     let state = Arc::new(ledger.state.clone());
     let tree = Assignments::default().of(&state);
@@ -32,7 +32,7 @@ fn proof(ledger: &Ledger, signers: &[u8]) -> Proof {
     }
 }
 
-/// What `two` finds if these are its slices.
+/// The result when member `two` compares these slices with the checkpoint in `proof`.
 fn found(proof: &Proof, slices: &[&Slice]) -> Told {
     let slices: Vec<_> = slices.iter().map(|it| Arc::new((*it).clone())).collect();
     told(

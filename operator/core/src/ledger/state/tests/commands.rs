@@ -1,4 +1,4 @@
-//! What holds for every command: signature, number, who asks.
+//! The rules for every command: its signature, its number, and the members that may send it.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What is kept of the decisions about a workload.
+//! The history that the ledger keeps of the placement decisions about a workload.
 
 use super::*;
 

@@ -23,7 +23,7 @@ use crate::{
     schedule::{Observations, Planner, SoftState},
 };
 
-/// What a member asks for: as the rules intend it, or with some places changed.
+/// The well-formed command that a case starts from, before any [`Change`] is made to it.
 #[derive(Debug, Clone)]
 enum Ask {
     Usual(Step),
@@ -31,7 +31,7 @@ enum Ask {
     Rich(usize),
 }
 
-/// What becomes of one place in a command.
+/// A change to one place in the JSON of a command.
 #[derive(Debug, Clone)]
 enum Change {
     Remove,
@@ -57,7 +57,7 @@ fn ask() -> impl Strategy<Value = (Ask, Vec<(usize, Change)>)> {
     (ask, prop::collection::vec((place, change), 0..3))
 }
 
-/// What a field may hold that nobody thought of.
+/// Unexpected values for a field of a command.
 fn junk() -> impl Strategy<Value = Value> {
     let numbers = [
         json!(0),

@@ -15,7 +15,7 @@ fn placed(mode: Mode) -> State {
     ledger.state
 }
 
-/// What [`check`] says of a state that was changed by hand.
+/// The error that [`check`] returns for a valid state after `breaks` has changed it.
 fn broken(mode: Mode, breaks: impl FnOnce(&mut State)) -> String {
     let mut state = placed(mode);
     breaks(&mut state);

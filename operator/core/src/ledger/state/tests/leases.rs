@@ -1,4 +1,4 @@
-//! Who is alive: leases end, come back and are fenced, each only by its current epoch.
+//! The leases of members: they end, come back and are fenced, each only by its current epoch.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What builds of different age have in common.
+//! Levels, which keep older and newer builds of the operator compatible in one ledger.
 
 use serde_json::Value;
 

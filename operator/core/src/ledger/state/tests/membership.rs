@@ -1,4 +1,4 @@
-//! Who is in, and who votes.
+//! The membership of a federation, and the seats of its voters.
 
 use super::*;
 

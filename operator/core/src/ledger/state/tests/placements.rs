@@ -1,4 +1,4 @@
-//! What runs where, and what still has to be removed where.
+//! The placements of workloads on members, and the removals that hosts have yet to confirm.
 
 use super::*;
 
@@ -47,7 +47,7 @@ fn a_placement_keeps_its_reason_no_longer_than_the_ledger_does() {
 
 #[test]
 fn rows_decided_on_what_no_longer_holds_are_skipped_and_the_others_taken() {
-    // What happens between the plan and its entry, to the rows of `two`.
+    // Each case makes the planned row of `two` outdated before its entry is applied.
     let cases: [fn(&mut PlacementChange); 4] = [
         |row| row.workload_generation.0 -= 1,
         |row| row.member_generation.0 -= 1,
@@ -167,7 +167,8 @@ fn a_single_is_placed_once_even_if_a_plan_says_twice() {
 
 #[test]
 fn a_single_is_not_placed_before_its_stop_elsewhere_is_certain() {
-    // What happens to the removal on `two`, and whether the workload is placed on `one` afterwards.
+    // Each case has the events that follow the removal from `two`, and whether the workload can
+    // then be placed on `one`.
     let cases: [(fn(&mut Ledger, u64), bool); 6] = [
         (|_, _| {}, false),
         (
@@ -225,7 +226,7 @@ fn a_member_that_only_has_the_objects_ready_is_no_second_copy() {
         prepared: true,
         ..ledger.row(host, None)
     };
-    // Who runs it keeps running it.
+    // A host that runs the workload keeps running it when a plan marks it as prepared.
     let rows = ["one", "two", "three"].map(|host| prepare(&ledger, host));
     ledger.assign(rows.into());
     assert_eq!(ledger.hosts(), format!("one runs 1 since {index}"));

@@ -1,4 +1,4 @@
-//! What holds after every entry, whatever the members ask for and in whatever order.
+//! The invariants that hold after every entry, for any commands of the members in any order.
 
 use crate::{command::Scheduling, invariants};
 use proptest::prelude::*;
@@ -12,7 +12,7 @@ pub(super) const POOL: &str = "acme/shop/pool";
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     act: u8,
-    /// Who asks, from 1.
+    /// The number of the sending member, from 1. A leader's command always comes from member 1.
     number: u8,
     /// A member as an index into [`MEMBERS`]; also the version of a specification.
     target: u8,
@@ -36,7 +36,7 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Step {
-    /// Who asks, and for what.
+    /// The number of the sending member, and its command.
     pub(super) fn command(self, ledger: &Ledger) -> (u8, Command) {
         let leases = || self.leases(ledger);
         match self.act {

@@ -18,7 +18,7 @@ use crate::{
     suspicion::Suspects,
 };
 
-/// What happens besides the entry.
+/// A change to the leader's soft state that accompanies a ledger entry.
 #[derive(Debug, Clone, Copy)]
 struct Soft {
     kind: u8,
@@ -245,7 +245,7 @@ fn what_a_new_leader_has_not_heard_yet_is_as_it_was() {
     assert_eq!(ready(&next), [Some(1), Some(0)]);
     assert_eq!(findings(&next), None);
 
-    // What a host reported before its lease ended says nothing of what it has when it returns.
+    // A host's report from before its lease ended is not used, even after the host returns.
     ledger.expire(&["two"]);
     let lost = tell(&ledger.state, &Standing::default()).keep_known(&first);
     assert_eq!(ready(&lost), [Some(1), None]);

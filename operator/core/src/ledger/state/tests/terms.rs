@@ -1,4 +1,4 @@
-//! What members say about themselves, and the timings they share.
+//! The descriptions, grants and kinds that members publish, and the timings that they share.
 
 use super::*;
 use crate::command::Scheduling;
@@ -201,7 +201,7 @@ fn the_longest_lease_is_remembered_until_a_leader_settles_the_timings_that_stand
         accepted(ledger.ask(1, &Command::SettleTimings { since }));
         ledger.state.longest_lease()
     };
-    // What was set before the timings that stand settles nothing.
+    // `SettleTimings` is ignored if it names the epoch of timings that were replaced since.
     assert_eq!(
         [settled(longest[0].0), settled(longest[2].0)],
         [seconds(60), seconds(2)]

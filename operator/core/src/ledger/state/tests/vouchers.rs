@@ -23,12 +23,13 @@ impl Ledger {
         accepted(self.admit(newcomer(name, owner, number), number));
     }
 
-    /// What the leader shows the host.
+    /// The slice that the leader sends to the host `two`.
     fn shown(&self) -> Slice {
         self.slice("two").unwrap()
     }
 
-    /// What the host makes of the vouchers for `name`, which is said to be of `acme`.
+    /// The host's verdict on the vouchers for the member `name`, whose owner is said to be `acme`:
+    /// `accepted`, or the error.
     fn accept(&self, owners: &mut KnownOwners, name: &str) -> String {
         said(owners, &self.state.vouchers_for(&member(name)))
     }

@@ -1,4 +1,4 @@
-//! What owners want: put, changed, removed.
+//! The commands with which owners create, change and remove workloads.
 
 use super::*;
 use crate::{
@@ -518,7 +518,7 @@ fn what_owners_have_in_all_is_what_voters_have_memory_for_and_nobody_gets_all_of
     assert_eq!([fill("acme", 1), fill("beta", 3)], [19, 5]);
     let refused = ledger.refused(1, &create("acme", 98));
     insta::assert_snapshot!(refused);
-    // What does not become larger may change, and what is removed makes room.
+    // A workload may still change if it does not grow, and removing workloads makes room.
     accepted(ledger.ask(1, &put("acme/shop/w00", first, divided(2))));
     for number in 1..9 {
         let key = workload(&format!("acme/shop/w{number:02}"));
