@@ -38,6 +38,8 @@ pub(super) struct Release {
     pub(super) password: Option<String>,
     /// The acknowledged writes, without the writes whose loss Hanse has reported.
     pub(super) written: Notes,
+    /// For each note, the time by which all pods had answered its write.
+    answered_ms: BTreeMap<u64, u64>,
     /// The notes that the control has lost in a mistake, and that a follower had.
     pub(super) rescued: Notes,
     /// Whether pods without fences may run twice, as they do after a cold start of their cluster.
@@ -82,6 +84,7 @@ impl Release {
             is_pinned: false,
             password: None,
             written: Notes::new(),
+            answered_ms: BTreeMap::new(),
             rescued: Notes::new(),
             may_overlap: false,
             random: StdRng::seed_from_u64(seed),
@@ -227,16 +230,15 @@ impl Release {
                 notes.or_default().insert(note);
             }
         }
+        self.answered_ms.insert(note, now_ms()?);
         in_each_pod(fleet, HOME, &self.control(), &append).await?;
         Ok(())
     }
 
-    /// Gives up the writes after a time that Hanse has named. Its times have whole seconds, and the
-    /// write of a note takes a moment.
+    /// Gives up the writes that had not ended at a time that Hanse has named.
     pub(super) fn give_up_after(&mut self, time_ms: u64) {
-        const WRITE_TAKES_MS: u64 = 3_000;
         for notes in self.written.values_mut() {
-            notes.retain(|note| note + WRITE_TAKES_MS < time_ms);
+            notes.retain(|note| self.answered_ms[note] < time_ms);
         }
     }
 
