@@ -139,12 +139,16 @@ impl Release {
     }
 
     fn record(&mut self, line: &str) {
-        let time = Timestamp::now().strftime("%T");
-        _ = writeln!(io::stderr(), "{time} {}: {line}", self.name);
+        self.log(line);
         self.script.push(format!("    {line}"));
     }
 
-    /// Runs a command of the administrator.
+    fn log(&self, line: &str) {
+        let time = Timestamp::now().strftime("%T");
+        _ = writeln!(io::stderr(), "{time} {}: {line}", self.name);
+    }
+
+    /// Runs a command of the administrator, and logs the output of Hanse's plugin.
     pub(super) async fn run(
         &mut self,
         fleet: &RealFleet,
@@ -152,7 +156,14 @@ impl Release {
         command: &str,
     ) -> Result<String> {
         self.record(&format!("{command}  # in {member}"));
-        fleet.machine(member)?.shell(command).await
+        let script = format!("exec 2>&1; {command}");
+        let output = fleet.machine(member)?.shell(&script).await?;
+        if command.starts_with("kubectl hanse ") {
+            for line in output.lines() {
+                self.log(&format!("> {line}"));
+            }
+        }
+        Ok(output)
     }
 
     /// The workload as `member` has it.
