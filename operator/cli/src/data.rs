@@ -13,6 +13,7 @@ mod tests;
 use std::time::Duration;
 
 use clap::Args;
+use hanse_crds::FederatedWorkloadStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
@@ -37,8 +38,11 @@ const NAMED_PRIMARIES: usize = 10;
 /// The longest wait for the copy that allows a handover.
 const HANDOVER_WITHIN: Duration = Duration::from_mins(1);
 
-/// The longest wait for a primary that is starting, before its volumes are accepted as they are.
-const STARTS_WITHIN: Duration = Duration::from_mins(1);
+/// The longest wait for a move that is under way, before a loss is accepted.
+const MOVES_WITHIN: Duration = Duration::from_mins(1);
+
+/// The time that the status may need to show the move for which the ledger has refused a handover.
+const SHOWN_WITHIN: Duration = Duration::from_secs(3);
 
 /// The arguments of each decision.
 #[derive(Debug, Args)]
@@ -144,18 +148,11 @@ pub(crate) async fn promote(
         )
         .await;
     };
-    // A failback, a deletion or an earlier call may just have moved the primary there.
-    if plan::is_starting(&workload.status, member) {
-        let within = STARTS_WITHIN.min(promote.common.timeout);
-        streams.explain(&format!(
-            "{member} is the primary already: waiting up to {} s for its start\n",
-            within.as_secs()
-        ))?;
-        workload
-            .follow_while(within, |status| plan::is_starting(status, member))
-            .await?;
+    let started = format!("{workload} has started in {member}.");
+    if plan::is_moving(&workload.status, member) {
+        await_move(&mut workload, member, promote.common.timeout, streams).await?;
         if plan::has_started(&workload.status, member) {
-            return streams.answer_line(&format!("{workload} has started in {member}."));
+            return streams.answer_line(&started);
         }
     }
     if plan::may_soon_hand_over(&workload.status, member) {
@@ -169,14 +166,46 @@ pub(crate) async fn promote(
             .await?;
     }
     let plan = plan::promote(&workload.status, member);
+    let is_handover = plan.as_ref().is_ok_and(Plan::is_handover);
     match carry_out(&workload, plan, &promote.common, streams).await {
         // A deletion waits until the data is back in the source, and then takes the status with the
         // promotion's result away.
         Err(Failure::Unchanged { .. }) if workload.has_deletion_ended().await? => {
             streams.answer_line(&format!("The deletion of {workload} has ended."))
         }
+        // Another request may have begun the same handover since the status was read.
+        Err(refusal @ Failure::Unchanged { .. }) if is_handover => {
+            let is_unmoved = |status: &FederatedWorkloadStatus| {
+                !plan::is_moving(status, member) && !plan::is_ready_in(status, member)
+            };
+            workload.follow_while(SHOWN_WITHIN, is_unmoved).await?;
+            if plan::is_moving(&workload.status, member) {
+                await_move(&mut workload, member, promote.common.timeout, streams).await?;
+            }
+            if !plan::is_ready_in(&workload.status, member) {
+                return Err(refusal);
+            }
+            streams.answer_line(&started)
+        }
         result => result,
     }
+}
+
+/// Waits for the end of a move that a return to the source, a deletion or another call has begun.
+async fn await_move(
+    workload: &mut Workload,
+    member: &str,
+    timeout: Duration,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let within = MOVES_WITHIN.min(timeout);
+    streams.explain(&format!(
+        "the primary is moving already: waiting up to {} s for its start\n",
+        within.as_secs()
+    ))?;
+    workload
+        .follow_while(within, |status| plan::is_moving(status, member))
+        .await
 }
 
 pub(crate) async fn accept_loss(

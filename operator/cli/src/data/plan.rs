@@ -9,8 +9,8 @@ use hanse_core::{
 use hanse_crds::{
     ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
     condition::{
-        DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROTECTED, SOURCE_NOT_CAPTURED,
-        SOURCE_UPGRADING, UNPREPARED,
+        DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED,
+        SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED,
     },
 };
 use k8s_openapi::jiff::Timestamp;
@@ -182,6 +182,25 @@ pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str)
     is_current && is_ready && loses_writes
 }
 
+/// Whether a planned move is under way that may end in `member`.
+pub(super) fn is_moving(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    is_handing_over(status) || is_starting(status, member)
+}
+
+/// Whether the primary has left its member without a fault. `promote` would give up the last
+/// writes, which are on their way to the successor.
+fn is_handing_over(status: &FederatedWorkloadStatus) -> bool {
+    let is_planned = status
+        .conditions
+        .iter()
+        .any(|row| row.type_ == PROGRESSING && row.reason == "Moving");
+    let has_left = status
+        .placements
+        .iter()
+        .all(|row| row.state == PlacementState::Removing);
+    status.data.is_some() && is_planned && has_left
+}
+
 /// Whether `member` is the primary, and may only need time to start. `promote` would accept its
 /// volumes before they are restored.
 pub(super) fn is_starting(status: &FederatedWorkloadStatus, member: &str) -> bool {
@@ -197,13 +216,15 @@ pub(super) fn is_starting(status: &FederatedWorkloadStatus, member: &str) -> boo
 /// Whether a primary that was starting needs no promotion any more: it is ready, or the deletion
 /// that waited for it has gone on.
 pub(super) fn has_started(status: &FederatedWorkloadStatus, member: &str) -> bool {
-    let is_ready =
-        data(status).is_ok_and(|data| data.primary == member && is_primary_ready(status, data));
     let has_left = status
         .placements
         .iter()
         .all(|row| row.state == PlacementState::Removing);
-    is_ready || has_left && (status.data.is_none() || is_being_deleted(status))
+    is_ready_in(status, member) || has_left && (status.data.is_none() || is_being_deleted(status))
+}
+
+pub(super) fn is_ready_in(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    data(status).is_ok_and(|data| data.primary == member && is_primary_ready(status, data))
 }
 
 /// Chooses the newest copy that can take over.
@@ -348,6 +369,10 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
 }
 
 impl Plan {
+    pub(super) fn is_handover(&self) -> bool {
+        matches!(self.decision, DataDecision::HandOver { .. })
+    }
+
     /// Why the chosen member will not start, once `status` shows a later epoch with another
     /// primary.
     pub(super) fn lapse(&self, status: &FederatedWorkloadStatus) -> Option<String> {

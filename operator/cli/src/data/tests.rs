@@ -1,11 +1,17 @@
+use std::time::Duration;
+
 use hanse_crds::{
     ConditionStatus::{False, True},
     FederatedWorkload, FederatedWorkloadStatus, PlacementState,
+    names::{DATA_REQUEST_ANNOTATION, VOTE_REJECTED},
 };
 use serde_json::{Value, json};
 
-use super::{plan, primaries_in};
-use crate::testing::{self, FakeApi, Reply};
+use super::{Common, Promote, plan, primaries_in, promote};
+use crate::{
+    output::Streams,
+    testing::{self, FakeApi, Reply},
+};
 
 /// The primary in `a` has this state. The copy in `b` is an hour newer than the copy in `c`.
 fn workload(primary: PlacementState, copies: &str) -> FederatedWorkload {
@@ -107,6 +113,98 @@ fn promote_accepts_no_volumes_of_a_primary_that_is_still_starting() {
         assert!(!plan::is_starting(&status, "b"));
     }
     assert!(plan::has_started(&FederatedWorkloadStatus::default(), "a"));
+}
+
+/// The primary is ready in `member`, and the copies are current.
+fn ready_in(member: &str) -> FederatedWorkload {
+    let mut workload = workload(PlacementState::Ready, "Current");
+    testing::condition(&mut workload, "Protected", True, "CopyCurrent", "");
+    let status = testing::status(&mut workload);
+    status.placements[0].member = member.to_owned();
+    status.data.as_mut().unwrap().primary = member.to_owned();
+    workload
+}
+
+/// The primary in `a` has stopped, and `Progressing` has this reason.
+fn stopped(reason: &str) -> FederatedWorkload {
+    let mut workload = workload(PlacementState::Removing, "Current");
+    testing::status(&mut workload).placements.clear();
+    testing::condition(&mut workload, "Progressing", True, reason, "");
+    workload
+}
+
+fn rejected(mut workload: FederatedWorkload) -> FederatedWorkload {
+    let answer = format!("{VOTE_REJECTED}no running primary");
+    workload.metadata.annotations = Some([(DATA_REQUEST_ANNOTATION.to_owned(), answer)].into());
+    workload
+}
+
+/// Runs `promote b --yes`. Each read of the workload gets the next of `states`, or else the last.
+/// Returns the answer or the error, and the decisions that were sent.
+async fn promote_b(states: Vec<FederatedWorkload>) -> (String, Vec<String>) {
+    let mut reads = 0;
+    let api = FakeApi::new(move |method, path| {
+        let state = json!(states[reads.min(states.len() - 1)]);
+        if path.ends_with("/federations") {
+            return Reply::Status(403, "forbidden");
+        }
+        reads += usize::from(method == "GET");
+        if path.ends_with("/files") {
+            return Reply::Json(state);
+        }
+        Reply::Json(json!({"metadata": {"resourceVersion": "1"}, "items": [state]}))
+    });
+    let arguments = Promote {
+        common: Common {
+            workload: "shop/files".to_owned(),
+            yes: true,
+            timeout: Duration::from_mins(5),
+        },
+        member: Some("b".to_owned()),
+    };
+    let command =
+        async |streams: &mut Streams<'_>| promote(api.client(), None, &arguments, streams).await;
+    let (result, answer, _) = testing::captured(command).await;
+    let decisions = api.bodies().into_iter().map(|body| {
+        let patch: Value = serde_json::from_str(&body).unwrap();
+        let request = &patch["metadata"]["annotations"][DATA_REQUEST_ANNOTATION];
+        let decision: Value = serde_json::from_str(request.as_str().unwrap()).unwrap();
+        decision.as_object().unwrap().keys().cloned().collect()
+    });
+    let outcome = result.map_or_else(|failure| failure.to_string(), |()| answer);
+    (outcome, decisions.collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn promote_accepts_no_loss_in_the_middle_of_a_handover() {
+    let (answer, decisions) = promote_b(vec![stopped("Moving"), ready_in("b")]).await;
+    assert_eq!(answer, "shop/files has started in b.\n");
+    assert_eq!(decisions, [""; 0]);
+
+    // The handover is stuck, or the primary is lost.
+    for reason in ["Moving", "Recovering"] {
+        let states = vec![stopped(reason), stopped(reason), rejected(stopped(reason))];
+        assert_eq!(promote_b(states).await.1, ["promote"], "{reason}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn promote_succeeds_if_another_request_has_begun_the_same_handover() {
+    for (later, expected) in [
+        (
+            vec![stopped("Moving"), ready_in("b")],
+            "shop/files has started in b.\n",
+        ),
+        (vec![ready_in("b")], "shop/files has started in b.\n"),
+        (vec![stopped("Moving"), ready_in("c")], "no running primary"),
+        (vec![ready_in("a")], "no running primary"),
+    ] {
+        let mut states = vec![ready_in("a"), rejected(ready_in("a"))];
+        states.extend(later);
+        let (answer, decisions) = promote_b(states).await;
+        assert!(answer.ends_with(expected), "{answer}");
+        assert_eq!(decisions, ["handOver"]);
+    }
 }
 
 #[test]

@@ -204,6 +204,29 @@ pub async fn promotion_after_a_new_install() -> Result<Report> {
     admin.end().await
 }
 
+/// A second `promote` arrives in the middle of a handover to the same member. Both commands have to
+/// succeed, and no write may be lost.
+pub async fn promotion_during_a_handover() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    for (name, shape) in [("own", OWN), ("guest", GUEST)] {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
+    let round = admin.work(async |release, fleet| {
+        release.take_turn(fleet, &[Step::Install]).await?;
+        release.write(fleet).await?;
+        let (name, member) = (release.name.clone(), release.follower());
+        let promote = format!("kubectl hanse promote {name}/{name} {member} --yes");
+        let twice = format!(
+            "{promote} & kubectl -n {name} wait fwl {name} --for=condition=Placed=false; {promote}; wait $!"
+        );
+        let output = release.run(fleet, release.source, &twice).await?;
+        ensure!(!output.contains("may be lost"), "{output}");
+        release.judge(fleet).await
+    });
+    Box::pin(round).await?;
+    admin.end().await
+}
+
 /// A restore overwrites the password of a new install, and a later `helm rollback` brings that
 /// password back. The application has to keep the password of its data.
 pub async fn rollback_to_a_new_install() -> Result<Report> {
