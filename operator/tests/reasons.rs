@@ -11,8 +11,9 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    COPY_KEPT, DATA_LOST, DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING, RESTORING,
-    SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED, WRITES_SET_ASIDE,
+    COPY_KEPT, DATA_LOST, DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING,
+    REHEARSAL_FAILED, RESTORING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TAKING_OVER, TERMS_PENDING,
+    UNPREPARED, UPGRADE_INTERRUPTED, WRITES_SET_ASIDE,
 };
 
 fn read(path: &str) -> String {
@@ -45,6 +46,14 @@ fn section(title: &str) -> String {
     let page = read("../docs/reference/conditions.md");
     let section = page.split(title).nth(1).unwrap();
     section.split("\n## ").next().unwrap().to_owned()
+}
+
+#[test]
+fn every_condition_and_reason_with_a_constant_is_explained() {
+    let constants = words(&read("../crds/src/condition.rs"), '"');
+    let explained = words(&read("../docs/reference/conditions.md"), '`');
+    let missing: Vec<_> = constants.difference(&explained).collect();
+    assert!(constants.len() > 30 && missing.is_empty(), "{missing:?}");
 }
 
 #[test]
@@ -85,11 +94,14 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
             LEFT_BEHIND,
             NAMESPACE_RENAMED,
             RECOVERING,
+            REHEARSAL_FAILED,
             RESTORING,
             SOURCE_NOT_CAPTURED,
             SOURCE_UPGRADING,
+            TAKING_OVER,
             TERMS_PENDING,
             UNPREPARED,
+            UPGRADE_INTERRUPTED,
             WRITES_SET_ASIDE,
         ]
         .map(str::to_owned),
