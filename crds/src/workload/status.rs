@@ -82,8 +82,9 @@ pub struct FederatedWorkloadStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub epoch: Option<i64>,
-    /// Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`: the old host stops its own copy
-    /// when its lease expires, before another copy starts. `None`: no guarantee, as in the other modes.
+    /// Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`, for `failover.fencing: Operator`:
+    /// the operator of the old host stops its copy when its lease expires, before another copy starts. `Sidecar`: a sidecar
+    /// in each pod also stops the copy, even without an operator. `None`: no guarantee, as in the other modes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Fencing")]
     pub fencing: Option<Fencing>,

@@ -1567,7 +1567,7 @@ spec:
                 - host
                 type: object
               fencing:
-                description: 'Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`: the old host stops its own copy when its lease expires, before another copy starts. `None`: no guarantee, as in the other modes.'
+                description: 'Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`, for `failover.fencing: Operator`: the operator of the old host stops its copy when its lease expires, before another copy starts. `Sidecar`: a sidecar in each pod also stops the copy, even without an operator. `None`: no guarantee, as in the other modes.'
                 enum:
                 - None
                 - Cooperative
