@@ -22,26 +22,21 @@
 //! through Kubernetes objects. The tests need Go and Rust; only [`real`] needs root and a container
 //! runtime.
 
-mod binaries;
 pub mod browser;
 mod cluster;
 mod condition;
 pub mod dns;
 mod fleet;
-mod lock;
 pub mod movers;
 mod operator;
-pub mod package;
 pub mod paused;
 mod pki;
 mod port;
 mod process;
-mod progress;
 mod proxy;
 pub mod real;
 mod release;
 mod testbed;
-mod tool;
 mod view;
 pub mod workspace;
 pub mod yaml;
@@ -50,6 +45,8 @@ pub use binaries::{Binaries, BinariesError};
 pub use cluster::{Cluster, ClusterError, Component, Nodes};
 pub use condition::{ConditionError, SOON, await_condition, hold_condition};
 pub use fleet::{Dashboard, Fleet, Links, MemberPlan, Shares, Workload, shared};
+pub use hanse_build::package;
+use hanse_build::{binaries, lock, progress, tool};
 pub use operator::{Entry, Operator, OperatorFlags};
 pub use pki::PkiError;
 pub use port::{PortError, free_ports};

@@ -1,6 +1,7 @@
 //! `cargo packages`, read back with tar, sha256sum and helm. `real_pods.rs` runs the image.
 
 use anyhow::{Context, Result, ensure};
+use hanse_build::binaries::packaging_program;
 use hanse_e2e::{Binaries, Testbed, package::VERSION, workspace::WorkDir};
 use tokio::process::Command;
 
@@ -25,7 +26,7 @@ async fn the_packages_fit_one_another_and_the_image_has_neither_root_nor_a_shell
         .args(["-euo", "pipefail", "-c", INSPECT])
         .current_dir(work.path())
         .env("HOME", work.path())
-        .env("PACKAGES", env!("CARGO_BIN_EXE_packages"))
+        .env("PACKAGES", packaging_program().await?)
         .env(
             "BINARIES",
             binaries

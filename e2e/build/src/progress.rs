@@ -25,28 +25,28 @@ const LINE_EVERY: Duration = Duration::from_secs(10);
 const TAIL_LINES: usize = 40;
 
 /// The result of a build.
-pub(crate) struct Finished {
-    pub(crate) status: ExitStatus,
-    pub(crate) stdout: String,
+pub struct Finished {
+    pub status: ExitStatus,
+    pub stdout: String,
     /// The last lines of standard error that were not progress.
-    pub(crate) tail: String,
+    pub tail: String,
 }
 
 /// The labels of a build's progress display, and the rule that reads its progress from its standard
 /// error.
-pub(crate) struct Steps<'a> {
+pub struct Steps<'a> {
     /// The title of the build, such as `Building the operator`.
-    pub(crate) title: &'a str,
+    pub title: &'a str,
     /// The name of the counted items, in the plural, such as `modules`.
-    pub(crate) unit: &'a str,
+    pub unit: &'a str,
     /// How many of them there are at most, if that is known.
-    pub(crate) total: Option<usize>,
+    pub total: Option<usize>,
     /// Whether a line of standard error means that one more of them is done.
-    pub(crate) counts: fn(&str) -> bool,
+    pub counts: fn(&str) -> bool,
 }
 
 /// Runs `command` to its end.
-pub(crate) async fn run_visibly(steps: Steps<'_>, mut command: Command) -> io::Result<Finished> {
+pub async fn run_visibly(steps: Steps<'_>, mut command: Command) -> io::Result<Finished> {
     command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

@@ -19,7 +19,7 @@ pub fn missing_program<'a>(programs: &[&'a str]) -> Option<&'a str> {
 }
 
 /// The standard output of a command that succeeds. An error has `name` and both outputs.
-pub(crate) async fn output_of(name: &str, command: &mut Command, input: &str) -> Result<String> {
+pub async fn output_of(name: &str, command: &mut Command, input: &str) -> Result<String> {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

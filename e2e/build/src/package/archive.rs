@@ -15,7 +15,7 @@ const MODIFIED: u64 = 1_577_836_800;
 
 /// Files and their parent directories, owned by root unless stated otherwise.
 #[derive(Default)]
-pub(crate) struct Archive {
+pub struct Archive {
     entries: BTreeMap<PathBuf, Entry>,
 }
 
@@ -25,7 +25,7 @@ enum Entry {
 }
 
 impl Archive {
-    pub(crate) fn add_file(&mut self, path: &str, content: Vec<u8>) {
+    pub fn add_file(&mut self, path: &str, content: Vec<u8>) {
         self.add(
             path,
             Entry::File {
@@ -35,7 +35,7 @@ impl Archive {
         );
     }
 
-    pub(crate) fn add_program(&mut self, path: &str, content: Vec<u8>) {
+    pub fn add_program(&mut self, path: &str, content: Vec<u8>) {
         self.add(
             path,
             Entry::File {
@@ -45,7 +45,7 @@ impl Archive {
         );
     }
 
-    pub(crate) fn add_directory(&mut self, path: &str, owner: u64) {
+    pub fn add_directory(&mut self, path: &str, owner: u64) {
         self.add(path, Entry::Directory { owner });
     }
 

@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use self::archive::{gzip, sha256};
-pub(crate) use self::{archive::Archive, image::Image};
+pub use self::{archive::Archive, image::Image};
 use crate::{binaries::Binaries, tool::output_of, workspace};
 
 /// The version of the programs, the chart and the image.
@@ -214,9 +214,9 @@ impl Packages {
         Ok(files)
     }
 
-    /// Writes the image of an operator of version 0.1.0 that [`crate::Release::of_commit`] has
-    /// built, and returns its path.
-    pub(crate) async fn write_released_image(&self, operator: &Path) -> Result<PathBuf> {
+    /// Writes the image of an operator of version 0.1.0 that was built from a released commit,
+    /// and returns its path.
+    pub async fn write_released_image(&self, operator: &Path) -> Result<PathBuf> {
         let path = self.directory.with_file_name("released.tar");
         // Without optimisation, the parser of expressions overflows the default stack of a thread.
         self.write_image(operator, "0.1.0", &["RUST_MIN_STACK=16777216"], &path)

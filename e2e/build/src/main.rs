@@ -1,11 +1,11 @@
-//! `cargo packages`: writes the files of a release ([`hanse_e2e::package`]).
+//! `cargo packages`: writes the files of a release ([`hanse_build::package`]).
 
 use std::{fs, path::PathBuf};
 
 use anyhow::Result;
 use clap::Parser;
-use hanse_e2e::{
-    Binaries,
+use hanse_build::{
+    binaries::Binaries,
     package::{DEFAULT_REPOSITORY, Packages},
 };
 

@@ -86,29 +86,11 @@ impl Binaries {
     }
 
     /// Runs `cargo build` in `sources`.
-    pub(crate) async fn build(sources: &Path, arguments: &[&str]) -> Result<Self, BinariesError> {
-        let lock = workspace::target_dir().join("e2e").join("cargo.lock");
-        let _lock = FileLock::acquire(&lock)
-            .await
-            .map_err(BinariesError::Lock)?;
-        let steps = Steps {
-            title: "Building hanse-operator and kubectl-hanse",
-            unit: "crates compiled",
-            total: None,
-            counts: |line| line.trim_start().starts_with("Compiling "),
-        };
-        let cargo = PathBuf::from(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        let finished = run_visibly(steps, build_command(&cargo, sources, arguments))
-            .await
-            .map_err(|source| BinariesError::CargoMissing { cargo, source })?;
-        if !finished.status.success() {
-            return Err(BinariesError::Build {
-                tail: finished.tail,
-            });
-        }
+    pub async fn build(sources: &Path, arguments: &[&str]) -> Result<Self, BinariesError> {
+        let messages = cargo_build(sources, arguments).await?;
         Ok(Self {
-            operator: executable(&finished.stdout, "hanse-operator")?,
-            cli: executable(&finished.stdout, "kubectl-hanse")?,
+            operator: executable(&messages, "hanse-operator")?,
+            cli: executable(&messages, "kubectl-hanse")?,
         })
     }
 
@@ -123,6 +105,38 @@ impl Binaries {
     pub fn cli(&self) -> &Path {
         &self.cli
     }
+}
+
+/// Builds the program of `cargo packages` with the features of this program's dependencies, and
+/// returns its path.
+pub async fn packaging_program() -> Result<PathBuf, BinariesError> {
+    let profile = format!("--profile={}", workspace::profile());
+    let messages = cargo_build(&workspace::root(), &["--bin=packages", &profile]).await?;
+    executable(&messages, "packages")
+}
+
+/// Runs `cargo build` in `sources`, and returns Cargo's messages.
+async fn cargo_build(sources: &Path, arguments: &[&str]) -> Result<String, BinariesError> {
+    let lock = workspace::target_dir().join("e2e").join("cargo.lock");
+    let _lock = FileLock::acquire(&lock)
+        .await
+        .map_err(BinariesError::Lock)?;
+    let steps = Steps {
+        title: "Building hanse-operator and kubectl-hanse",
+        unit: "crates compiled",
+        total: None,
+        counts: |line| line.trim_start().starts_with("Compiling "),
+    };
+    let cargo = PathBuf::from(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let finished = run_visibly(steps, build_command(&cargo, sources, arguments))
+        .await
+        .map_err(|source| BinariesError::CargoMissing { cargo, source })?;
+    if !finished.status.success() {
+        return Err(BinariesError::Build {
+            tail: finished.tail,
+        });
+    }
+    Ok(finished.stdout)
 }
 
 fn build_command(cargo: &Path, sources: &Path, arguments: &[&str]) -> Command {

@@ -8,44 +8,45 @@ use std::{
     time::Duration,
 };
 
-use anyhow::anyhow;
-
-use crate::condition::await_condition;
+use tokio::time::{Instant, interval};
 
 /// Longer than the longest work under a lock: the first build of the control plane on a slow
 /// machine.
 const PATIENCE: Duration = Duration::from_hours(1);
 
+/// The time between two attempts to take a lock.
+const RETRY: Duration = Duration::from_millis(50);
+
 /// A lock on a file. The kernel releases it when this is dropped or when the process ends, for
 /// whatever reason.
 #[derive(Debug)]
-pub(crate) struct FileLock {
+pub struct FileLock {
     _file: File,
 }
 
 impl FileLock {
     /// Waits for the lock on `path`.
-    pub(crate) async fn acquire(path: &Path) -> io::Result<Self> {
+    pub async fn acquire(path: &Path) -> io::Result<Self> {
         Self::acquire_any(std::slice::from_ref(&path)).await
     }
 
     /// Waits for the lock on whichever of `paths` is free first: a semaphore with as many permits
     /// as paths.
-    pub(crate) async fn acquire_any(paths: &[&Path]) -> io::Result<Self> {
-        let files = paths
+    pub async fn acquire_any(paths: &[&Path]) -> io::Result<Self> {
+        let mut files = paths
             .iter()
             .map(|path| open(path))
             .collect::<io::Result<Vec<_>>>()?;
-        let free = await_condition("another process releases a lock", PATIENCE, async || {
-            files
-                .iter()
-                .position(|file| matches!(file.try_lock(), Ok(())))
-                .ok_or_else(|| anyhow!("{paths:?} are locked"))
-        })
-        .await
-        .map_err(|never| io::Error::new(io::ErrorKind::TimedOut, never))?;
-        let file = files.into_iter().nth(free).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Self { _file: file })
+        let deadline = Instant::now() + PATIENCE;
+        let mut attempts = interval(RETRY);
+        while attempts.tick().await < deadline {
+            if let Some(free) = files.iter().position(|file| file.try_lock().is_ok()) {
+                let file = files.swap_remove(free);
+                return Ok(Self { _file: file });
+            }
+        }
+        let message = format!("other processes have held {paths:?} for {PATIENCE:?}");
+        Err(io::Error::new(io::ErrorKind::TimedOut, message))
     }
 }
 

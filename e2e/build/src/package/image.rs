@@ -16,18 +16,18 @@ pub(super) const USER: u64 = 65532;
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
-pub(crate) struct Image<'a> {
+pub struct Image<'a> {
     /// `REPOSITORY:TAG`.
-    pub(crate) name: &'a str,
-    pub(crate) entrypoint: &'a str,
+    pub name: &'a str,
+    pub entrypoint: &'a str,
     /// The default argument.
-    pub(crate) command: &'a str,
-    pub(crate) environment: &'a [&'a str],
-    pub(crate) files: Archive,
+    pub command: &'a str,
+    pub environment: &'a [&'a str],
+    pub files: Archive,
 }
 
 impl Image<'_> {
-    pub(crate) fn write(&self, path: &Path) -> Result<()> {
+    pub fn write(&self, path: &Path) -> Result<()> {
         let tar = self.files.to_tar()?;
         let config = serde_json::to_vec(&json!({
             "architecture": architecture(), "os": "linux",
