@@ -7,7 +7,7 @@ use hanse_core::{
     command::Command,
     id::{MemberName, WorkloadKey},
     inquiry::{Question, reply},
-    schedule::{SoftState, Observations},
+    schedule::{Observations, SoftState},
     slice::{Known, PlacementReport, Slice, SliceUpdate, Slices, Standing, TableDifference},
 };
 use serde::Deserialize;
@@ -87,13 +87,7 @@ impl Leader {
             ..SoftState::of_all_heard(&observations, &self.capacities)
         };
         let shortages = &self.standing.shortages;
-        drop(reply(
-            &self.ledger.state,
-            soft,
-            shortages,
-            asker,
-            question,
-        ));
+        drop(reply(&self.ledger.state, soft, shortages, asker, question));
     }
 
     /// A member that has nothing of what it says it has notices that, and asks for all of it.
