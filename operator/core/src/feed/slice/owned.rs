@@ -120,7 +120,7 @@ impl TryFrom<Sent> for OwnedWorkload {
     fn try_from(sent: Sent) -> Result<Self, String> {
         // Fields of a newer build are skipped: an older member keeps its stream, and adopts nothing
         // that it cannot read whole.
-        let command = serde_json::from_str(&sent.proof.body);
+        let command = serde_json::from_slice(sent.proof.body.as_bytes());
         Ok(Self {
             spec: shared::spec_in(command)?,
             proof: sent.proof,

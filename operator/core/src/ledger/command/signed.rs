@@ -151,9 +151,8 @@ impl SignedCommand {
     /// Parses a command whose signature is verified already. A command with any unknown part is an
     /// error.
     pub fn read(&self) -> Result<Command, VerifyError> {
-        let mut json = serde_json::Deserializer::from_str(&self.body);
-        let command = strict::read(&mut json).and_then(|command| json.end().map(|()| command));
-        let command = command.map_err(|error| VerifyError::Unreadable(error.to_string()))?;
+        let command = Command::parse_strictly(&self.body)
+            .map_err(|error| VerifyError::Unreadable(error.to_string()))?;
         if self.says_only(&command) {
             Ok(command)
         } else {
@@ -173,6 +172,17 @@ impl SignedCommand {
         // Another build may write numbers and the order of fields in another way.
         let sorted = |text: &str| serde_json::from_str::<Json>(text).ok();
         sorted(&self.body) == sorted(&written)
+    }
+}
+
+impl Command {
+    /// Parses the JSON of a command, and refuses unknown fields. Each further kind of deserializer
+    /// would make the compiler generate the parsers of all commands again.
+    pub(crate) fn parse_strictly(text: &str) -> serde_json::Result<Self> {
+        let mut json = serde_json::Deserializer::from_slice(text.as_bytes());
+        let command = strict::read(&mut json)?;
+        json.end()?;
+        Ok(command)
     }
 }
 

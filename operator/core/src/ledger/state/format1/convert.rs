@@ -7,7 +7,6 @@ use crate::{
     command::{Command, Scheduling},
     reason::Reason,
     state::State,
-    strict,
     workload::{ScaleTarget, Share},
 };
 
@@ -26,7 +25,7 @@ pub(super) fn command(body: &str) -> Option<Command> {
             .try_for_each(placement)?,
         _ => return None,
     }
-    strict::read(json).ok()
+    Command::parse_strictly(&json.to_string()).ok()
 }
 
 /// The state in a snapshot of format 1.
