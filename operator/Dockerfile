@@ -1,7 +1,7 @@
 # The operator's image. Built from the root of the repository:
 #   docker build -f operator/Dockerfile -t hanse-operator .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --release --locked -p hanse-operator && strip target/release/hanse-operator

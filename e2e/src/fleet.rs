@@ -112,9 +112,7 @@ impl Fleet {
             Links::Proxied => PeerLinks::between(&seats).await?,
             Links::Direct => PeerLinks::default(),
         };
-        // reqwest requires a default provider of cryptography even for plain HTTP. Installing it
-        // again has no effect.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        install_crypto_provider();
         Ok(Self {
             name: name.to_owned(),
             seats,
@@ -409,4 +407,14 @@ async fn turn() -> io::Result<FileLock> {
 
 fn loopback(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// reqwest requires a default provider of cryptography even for plain HTTP. A second call has no
+/// effect.
+#[expect(
+    deprecated,
+    reason = "kube brings ring, and a process has one provider"
+)]
+pub(crate) fn install_crypto_provider() {
+    _ = rustls::crypto::ring::default_provider().install_default();
 }

@@ -183,7 +183,7 @@ async fn only_the_founders_owner_changes_the_timings_for_all(fleet: &Fleet) -> R
         let status = federation.status.unwrap_or_default();
         let mut conditions = status.conditions.iter();
         let configured = conditions.find(|it| it.type_ == "Configured");
-        let message = configured.map(|it| it.message.as_str()).unwrap_or_default();
+        let message = configured.map_or_default(|it| it.message.as_str());
         ensure!(
             message.contains("only by members of the owner that founded it"),
             "the message of Configured is '{message}'"

@@ -197,8 +197,7 @@ impl Story {
                 let status = self.fleet.federation(HOME).await?;
                 let evidence = status
                     .checkpoint
-                    .map(|checkpoint| checkpoint.evidence)
-                    .unwrap_or_default();
+                    .map_or_default(|checkpoint| checkpoint.evidence);
                 ensure!(!evidence.is_empty(), "there is none");
                 Ok(evidence)
             })

@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use clap::Parser;
 use hanse_operator::{
     backup, cluster,
-    environment::Environment,
+    environment::{Environment, install_crypto_provider},
     fence, gateway,
     ops::{admission::AdmissionWebhook, alias, probe, telemetry},
     peer::TcpNetwork,
@@ -188,7 +188,7 @@ async fn until_stopped<T: Send + 'static>(
 /// Runs a gateway until it is asked to stop.
 async fn serve_gateway(arguments: GatewayArguments) -> anyhow::Result<()> {
     telemetry::init(arguments.log_format)?;
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    install_crypto_provider();
     let client = client(arguments.kubeconfig.as_deref()).await?;
     Box::pin(gateway::run(arguments, client, stop_requested())).await
 }
@@ -203,7 +203,7 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
         );
     }
     // kube and tonic both use rustls. Installing the provider here keeps either from selecting one.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    install_crypto_provider();
     let network = TcpNetwork {
         via: arguments.via(),
     };
@@ -221,7 +221,7 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
 /// Runs a voter without a cluster until it is asked to stop.
 async fn witness(arguments: WitnessArguments) -> anyhow::Result<()> {
     telemetry::init(LogFormat::Text)?;
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    install_crypto_provider();
     let environment = Environment::of_this_machine(TcpNetwork::default(), None);
     operate(arguments.settings()?, environment).await
 }

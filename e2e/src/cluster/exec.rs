@@ -69,7 +69,7 @@ impl Cluster {
             "metadata": {"name": "file"},
             "spec": {"logs": [{"logsFile": file}]},
         });
-        let programs = self.exec.take().map(|it| it.programs).unwrap_or_default();
+        let programs = self.exec.take().map_or_default(|it| it.programs);
         self.serve_kubelets(&rule, &programs).await
     }
 

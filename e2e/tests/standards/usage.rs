@@ -40,8 +40,7 @@ async fn lifetimes(client: Client, stop: CancellationToken) -> Duration {
             Ok(Event::Delete(pod)) => {
                 sum += bound
                     .remove(&pod.name_any())
-                    .map(|since| since.elapsed())
-                    .unwrap_or_default();
+                    .map_or_default(|since| since.elapsed());
             }
             _ => {}
         }

@@ -3,10 +3,9 @@
 use std::{fs, path::Path, sync::Arc};
 
 use anyhow::{Error, Result};
+use hanse_operator::environment::crypto_provider;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use rustls::{
-    ClientConfig, RootCertStore, crypto::ring, pki_types::PrivatePkcs8KeyDer, version::TLS13,
-};
+use rustls::{ClientConfig, RootCertStore, pki_types::PrivatePkcs8KeyDer, version::TLS13};
 
 /// The names of the files.
 const AUTHORITY: &str = "ca.crt";
@@ -27,7 +26,7 @@ pub(super) fn create(hosts: &[String], directory: &Path) -> Result<ClientConfig>
     fs::write(directory.join(KEY), key.serialize_pem())?;
     let mut roots = RootCertStore::empty();
     roots.add(authority.der().clone())?;
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_protocol_versions(&[&TLS13])?
         .with_root_certificates(roots)
         .with_client_auth_cert(

@@ -89,7 +89,7 @@ fn help_template() -> String {
                 .and_then(clap::Command::get_about);
             lines.push(format!(
                 "  {name:13}{}",
-                about.map(ToString::to_string).unwrap_or_default()
+                about.map_or_default(ToString::to_string)
             ));
         }
     }

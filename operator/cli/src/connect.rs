@@ -158,7 +158,9 @@ fn proxy_for(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Option<
         "HTTPS_PROXY"
     })?;
     let matcher = Matcher::builder().all(proxy.clone());
-    let matcher = matcher.no(named("NO_PROXY").unwrap_or_default()).build();
+    let matcher = matcher
+        .no(named("NO_PROXY").unwrap_or_default())
+        .build_lossy();
     matcher.intercept(server)?;
     let has_scheme = proxy.contains("://");
     let proxy = if has_scheme {

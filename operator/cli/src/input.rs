@@ -132,7 +132,7 @@ impl Input {
             losses,
         } in yaml::documents(bytes)?
         {
-            let template = template.map(|it| format!(" ({it})")).unwrap_or_default();
+            let template = template.map_or_default(|it| format!(" ({it})"));
             let place = |line: usize| format!("{file}:{line}{template}");
             self.notes.extend(
                 losses

@@ -121,10 +121,7 @@ impl Streams<'_> {
     pub(crate) fn report(&mut self, failure: &Failure) -> ExitCode {
         let code = failure.exit_code();
         if code != 0 && !matches!(failure, Failure::Exited { .. }) {
-            let hint = failure
-                .hint()
-                .map(|hint| format!("{hint}\n"))
-                .unwrap_or_default();
+            let hint = failure.hint().map_or_default(|hint| format!("{hint}\n"));
             let error = prose::clean(&failure.chain());
             // If this cannot be written either, the exit code is still right.
             drop(self.explain(&format!("error: {error}\n{hint}")));

@@ -138,7 +138,7 @@ impl Workload {
             let problem = conditions.find(|row| {
                 row.status != ConditionStatus::True && ["Placed", "Ready"].contains(&&*row.type_)
             });
-            last_words = problem.map(|row| clean(&row.message)).unwrap_or_default();
+            last_words = problem.map_or_default(|row| clean(&row.message));
             is_answered = true;
             result(&status)
         };

@@ -301,8 +301,7 @@ pub(crate) fn describe(
 ) -> String {
     let sponsor = sponsor
         .as_ref()
-        .map(|it| format!(" --sponsor {it}"))
-        .unwrap_or_default();
+        .map_or_default(|it| format!(" --sponsor {it}"));
     let names = if supporters.is_empty() {
         "none".to_owned()
     } else {

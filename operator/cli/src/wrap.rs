@@ -220,10 +220,7 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
     let revision = if limits.is_empty() {
         revision
     } else {
-        format!(
-            "{:.16x}",
-            Sha256::digest(json!([revision, limits]).to_string())
-        )
+        hex::encode(&Sha256::digest(json!([revision, limits]).to_string())[..8])
     };
     let chart = Chart {
         name: &wrap.name,
@@ -427,5 +424,5 @@ fn revision(objects: &[Located]) -> String {
     let hash = objects.iter().fold(Sha256::new(), |hash, it| {
         hash.chain_update(it.object.to_string())
     });
-    format!("{:.16x}", hash.finalize())
+    hex::encode(&hash.finalize()[..8])
 }

@@ -11,7 +11,7 @@ use hanse_core::{
     id::{FederationId, NodeId, PrivateKey},
     invariants,
     level::Level,
-    schedule::{SoftState, Observations, Planner},
+    schedule::{Observations, Planner, SoftState},
     state::{Entry, LogId, Outcome, State},
     timings::Timings,
 };

@@ -111,7 +111,6 @@ pub struct Given<'a> {
 }
 
 /// Observes until `stop`.
-#[must_use]
 pub fn run<'a>(
     cluster: &'a Cluster,
     uplink: &'a Uplink,

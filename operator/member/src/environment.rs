@@ -97,10 +97,26 @@ pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
 /// The start of every HTTP client. The caller sets proxy, redirects and timeouts.
 #[doc(hidden)]
 pub fn http_builder() -> reqwest::ClientBuilder {
-    // reqwest requires a provider of cryptography even for plain HTTP. Installing a provider again
-    // has no effect.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    // reqwest requires a provider of cryptography even for plain HTTP.
+    install_crypto_provider();
     reqwest::Client::builder()
+}
+
+/// The cryptography of every TLS connection.
+#[doc(hidden)]
+#[must_use]
+#[expect(
+    deprecated,
+    reason = "kube brings ring, and the alternative with post-quantum key exchange would be a second C library"
+)]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+/// Makes [`crypto_provider`] the default of this process. A second call has no effect.
+#[doc(hidden)]
+pub fn install_crypto_provider() {
+    _ = crypto_provider().install_default();
 }
 
 /// The properties in which builds of the operator differ within a federation.

@@ -41,6 +41,7 @@ use tracing::warn;
 
 use crate::{
     cluster::{Failures, bounded, merging},
+    environment::crypto_provider,
     realize::with_additions,
 };
 
@@ -141,7 +142,8 @@ impl AdmissionWebhook {
             service.name, service.namespace
         )])?;
         let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-        let tls = ServerConfig::builder()
+        let tls = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
+            .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(vec![own.cert.der().clone()], key.into())?;
         let listeners = listen().await?;

@@ -49,7 +49,6 @@ pub fn read_table(config_map: &ConfigMap) -> Option<Table> {
 }
 
 /// Runs until `stop`. Without a gateway it only removes the objects of an earlier gateway.
-#[must_use]
 pub fn run<'a>(
     cluster: &'a Cluster,
     uplink: &'a Uplink,

@@ -102,8 +102,7 @@ impl Client {
                     .map(|it| Box::pin(it.name_server.resolve(host)));
                 addresses = select_ok(queries)
                     .await
-                    .map(|(answer, _)| answer)
-                    .unwrap_or_default();
+                    .map_or_default(|(answer, _)| answer);
                 expires = Instant::now() + TTL;
             }
             requests.sent += 1;

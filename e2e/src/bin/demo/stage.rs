@@ -112,8 +112,7 @@ impl Scene {
             .and_then(|leader| views.get(leader))
             .or_else(|| views.values().next());
         let mut members: Vec<_> = witness
-            .map(View::members)
-            .unwrap_or_default()
+            .map_or_default(View::members)
             .iter()
             .map(|member| MemberScene::of(member, views, workload.as_ref()))
             .collect();

@@ -8,10 +8,7 @@ use super::{Arguments, EXIT_CODES, GROUPS};
 
 fn row(argument: &Arg) -> String {
     let help = argument.get_long_help().or_else(|| argument.get_help());
-    let mut meaning = help
-        .map(ToString::to_string)
-        .unwrap_or_default()
-        .replace('\n', " ");
+    let mut meaning = help.map_or_default(ToString::to_string).replace('\n', " ");
     if argument.get_action().takes_values() {
         let choices: Vec<_> = argument
             .get_possible_values()
@@ -27,8 +24,7 @@ fn row(argument: &Arg) -> String {
     }
     let short = argument
         .get_short()
-        .map(|letter| format!("`-{letter}`, "))
-        .unwrap_or_default();
+        .map_or_default(|letter| format!("`-{letter}`, "));
     format!(
         "| {short}`{}` | {} |\n",
         argument.to_string().replace('|', r"\|"),

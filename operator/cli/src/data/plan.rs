@@ -264,7 +264,7 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
         .iter()
         .filter(|other| other.as_of.as_ref() > as_of)
     {
-        let time = newer.as_of.as_ref().map(|time| time.0).unwrap_or_default();
+        let time = newer.as_of.as_ref().map_or_default(|time| time.0);
         lines.push(format!(
             "{} has a newer copy, of {time}, which it keeps until you resync it.",
             clean(&newer.member)

@@ -172,10 +172,7 @@ impl Probes {
     }
 
     pub(super) fn results(&self) -> Vec<Probed> {
-        self.names
-            .lock()
-            .map(|names| names.clone())
-            .unwrap_or_default()
+        self.names.lock().map_or_default(|names| names.clone())
     }
 
     /// Whether the last probe of each name has passed.

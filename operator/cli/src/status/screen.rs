@@ -254,11 +254,7 @@ fn remarks(row: &WorkloadRow, paint: Paint) -> String {
         remarks.push("Its copies are Live, so the copy of a database may not open".to_owned());
     }
     if let Some(drill) = &row.last_drill {
-        let time = drill
-            .return_time
-            .as_ref()
-            .map(|time| time.0)
-            .unwrap_or_default();
+        let time = drill.return_time.as_ref().map_or_default(|time| time.0);
         let line = format!(
             "Last drill without {}, until {time}: {:?} {}",
             drill.member, drill.result, drill.message
@@ -266,7 +262,7 @@ fn remarks(row: &WorkloadRow, paint: Paint) -> String {
         remarks.push(crate::prose::clean(line.trim_end()));
     }
     if let Some(last) = &row.last_rehearsal {
-        let time = last.time.as_ref().map(|time| time.0).unwrap_or_default();
+        let time = last.time.as_ref().map_or_default(|time| time.0);
         let line = format!(
             "Last rehearsal in {}, at {time}: {:?} after {} s",
             last.member, last.result, last.duration_seconds

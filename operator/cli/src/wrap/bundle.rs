@@ -100,8 +100,7 @@ impl Chart<'_> {
             workloads.push(companion);
             let within = namespace
                 .as_ref()
-                .map(|it| format!(" in namespace '{it}'"))
-                .unwrap_or_default();
+                .map_or_default(|it| format!(" in namespace '{it}'"));
             input.notes.extend(items.iter().map(|it| {
                 format!(
                     "{}: is in the companion workload '{name}'{within}",

@@ -142,7 +142,10 @@ string_id!(
 );
 string_id!(
     /// A member's name, unique in its federation, for example `acme-eu-1`. A DNS label.
-    MemberName, "member", is_dns_label, NotADnsLabel
+    MemberName,
+    "member",
+    is_dns_label,
+    NotADnsLabel
 );
 impl MemberName {
     /// The name in the default of a struct that has a member.
@@ -153,7 +156,10 @@ impl MemberName {
 
 string_id!(
     /// A Kubernetes namespace, for example `shop`. A DNS label.
-    Namespace, "namespace", is_dns_label, NotADnsLabel
+    Namespace,
+    "namespace",
+    is_dns_label,
+    NotADnsLabel
 );
 string_id!(
     /// A Kubernetes object's name, for example `web`. A DNS subdomain.
@@ -221,19 +227,27 @@ macro_rules! byte_id {
 
 byte_id!(
     /// A federation: 16 random bytes chosen by its founder.
-    FederationId, "federation id", 16
+    FederationId,
+    "federation id",
+    16
 );
 byte_id!(
     /// An Ed25519 public key. It identifies a member; names are looked up.
-    PublicKey, "public key", 32
+    PublicKey,
+    "public key",
+    32
 );
 byte_id!(
     /// An Ed25519 signature.
-    Signature, "signature", 64
+    Signature,
+    "signature",
+    64
 );
 byte_id!(
     /// A SHA-256 digest.
-    Digest, "digest", 32
+    Digest,
+    "digest",
+    32
 );
 
 impl PublicKey {

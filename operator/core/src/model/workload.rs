@@ -524,7 +524,7 @@ impl WorkloadSpec {
     pub fn canonical(&self) -> String {
         let written = serde_json::to_string(self).unwrap_or_default();
         let sorted = serde_json::from_str::<Json>(&written);
-        sorted.map(|it| it.to_string()).unwrap_or_default()
+        sorted.map_or_default(|it| it.to_string())
     }
 
     /// SHA-256 of [`WorkloadSpec::canonical`], without the parts that users do not write.

@@ -93,8 +93,7 @@ fn offer(
         kinds: (!is_own).then(|| kinds.map(ToString::to_string).collect()),
         quota: grants
             .first()
-            .map(|grant| grant.limits.quota.clone())
-            .unwrap_or_default(),
+            .map_or_default(|grant| grant.limits.quota.clone()),
         free_devices,
     })
 }

@@ -62,7 +62,7 @@ pub(super) async fn run(uplink: &Uplink) {
     loop {
         let slice = slices.borrow_and_update().clone();
         let earlier = std::mem::take(&mut attempts);
-        for copy in slice.as_deref().map(due_copies).unwrap_or_default() {
+        for copy in slice.as_deref().map_or_default(due_copies) {
             let attempt = match earlier.get(&copy).copied() {
                 Some(last @ Attempt { at, wait }) if at.elapsed() < wait => last,
                 None if copy.cause != Cause::Diverged => Attempt {

@@ -55,8 +55,7 @@ pub(super) fn status(
         older: owned
             .source_copy()
             .filter(|_| slice.federation.level >= Level::OWN_REWINDS)
-            .map(older_copies)
-            .unwrap_or_default(),
+            .map_or_default(older_copies),
     })
 }
 
@@ -102,7 +101,7 @@ fn copy(
         format!(
             "{}{}",
             remedies::for_divergence(key, owned, name),
-            waits.map(|cause| format!("; {cause}")).unwrap_or_default()
+            waits.map_or_default(|cause| format!("; {cause}"))
         )
     } else if state == CopyState::Behind && report.problem.is_none() {
         let has_log = owned.spec.database().is_some();

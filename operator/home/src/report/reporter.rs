@@ -49,7 +49,6 @@ pub struct Reported<'a> {
 }
 
 /// Reports until `stop`.
-#[must_use]
 pub fn run<'a>(
     cluster: &'a Cluster,
     uplink: &'a Uplink,

@@ -28,7 +28,7 @@ pub(super) fn transition(
         .get(source)
         .and_then(|host| host.report.as_ref());
     let step = report.and_then(|report| report.unprepared.as_deref());
-    let step = step.map(|step| format!(": {step}")).unwrap_or_default();
+    let step = step.map_or_default(|step| format!(": {step}"));
     if owned.is_being_taken_over() {
         let message = format!("{source} becomes the source{step}");
         return Some(Finding::new(PROTECTED, false, TAKING_OVER, message));

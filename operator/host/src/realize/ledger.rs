@@ -38,7 +38,7 @@ impl Ledger<'_> {
 
     pub(super) fn placed(self) -> Vec<WorkloadKey> {
         let keys = |slice: Arc<Slice>| slice.placements.keys().cloned().collect();
-        self.slice().map(keys).unwrap_or_default()
+        self.slice().map_or_default(keys)
     }
 
     pub(super) fn placement(self, key: &WorkloadKey) -> Option<Arc<AssignedPlacement>> {

@@ -320,9 +320,9 @@ impl Prerequisites<'_> {
         );
         let nodes = match bounded(api.list(&some)).await {
             Err(error) if error.is_transient() && known.is_none() => return Err(error),
-            listed => listed.map(|list| list.items).unwrap_or_default(),
+            listed => listed.map_or_default(|list| list.items),
         };
-        let mut facts = known.map(|(_, facts)| facts).unwrap_or_default();
+        let mut facts = known.map_or_default(|(_, facts)| facts);
         let changed = Arc::make_mut(&mut facts);
         for node in nodes {
             changed.zones.add(&json!(node));

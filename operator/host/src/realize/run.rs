@@ -51,7 +51,6 @@ use super::{
 const ROUNDS: usize = 16;
 
 /// Realizes this member's placements until `stop` is cancelled.
-#[must_use]
 pub fn run<'a>(
     cluster: &'a Cluster,
     uplink: &'a Uplink,

@@ -29,7 +29,7 @@ pub(super) fn error_of(status: Status) -> CallError {
         details,
         ..
     } = status;
-    let causes = details.map(|details| details.causes).unwrap_or_default();
+    let causes = details.map_or_default(|details| details.causes);
     let fields = || {
         let lines = causes
             .iter()

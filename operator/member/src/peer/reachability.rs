@@ -129,12 +129,7 @@ impl Reachability for ReachabilityService {
         if let Some((_, response)) = last.as_ref().filter(|(at, _)| at.elapsed() < FRESH_FOR) {
             return Ok(Response::new(response.clone()));
         }
-        let known = self
-            .slice
-            .borrow()
-            .as_deref()
-            .map(targets)
-            .unwrap_or_default();
+        let known = self.slice.borrow().as_deref().map_or_default(targets);
         let pings = known
             .into_iter()
             .map(|(name, peer)| async move { ping(&self.peers, &peer).await.then_some(name) });

@@ -28,7 +28,7 @@ impl Buffer {
     fn new() -> Self {
         let take = |count| (count < MAX_LARGE).then_some(count + 1);
         let is_large = LARGE_IN_USE
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
             .is_ok();
         Self {
             bytes: Vec::with_capacity(if is_large { LARGE } else { SMALL }),

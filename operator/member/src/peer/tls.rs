@@ -17,7 +17,7 @@ use rustls::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key},
+    crypto::{CryptoProvider, verify_tls13_signature_with_raw_key},
     pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
     server::danger::{ClientCertVerified, ClientCertVerifier},
     version::TLS13,
@@ -28,6 +28,7 @@ use x509_parser::{
 };
 
 use super::credentials::{Credentials, keys_of};
+use crate::environment::crypto_provider;
 
 /// gRPC uses HTTP/2 only.
 const ALPN: &[u8] = b"h2";
@@ -68,7 +69,7 @@ impl WrongKey {
 
 /// The configuration of a server that authenticates with `credentials`.
 pub fn server_config(credentials: &Credentials) -> Result<ServerConfig, rustls::Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = AnyPeer(Signatures(Arc::clone(&provider)));
     let (chain, key) = credentials.chain();
     let mut config = ServerConfig::builder_with_provider(provider)
@@ -86,7 +87,7 @@ pub fn client_config(
     credentials: &Credentials,
     pinned: PublicKey,
 ) -> Result<ClientConfig, rustls::Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = PinnedPeer {
         pinned,
         signatures: Signatures(Arc::clone(&provider)),

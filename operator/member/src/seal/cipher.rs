@@ -59,8 +59,7 @@ impl AgeKey {
     /// The public key.
     pub fn recipient(&self) -> String {
         self.identity()
-            .map(|it| it.to_public().to_string())
-            .unwrap_or_default()
+            .map_or_default(|it| it.to_public().to_string())
     }
 
     /// `None` if `file` is damaged or for another key.

@@ -253,7 +253,7 @@ async fn greet(
 /// generation may stand for another specification, so no part counts as known.
 fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
     let newest = newest.filter(|slice| slice.federation.succession == succession);
-    let known = newest.map(Known::of).unwrap_or_default();
+    let known = newest.map_or_default(Known::of);
     // The types of hanse-core have string keys and no fallible serialisers.
     serde_json::to_vec(&known).unwrap_or_default()
 }

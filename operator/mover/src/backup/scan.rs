@@ -170,7 +170,7 @@ impl ReadSource for Scan {
     }
 
     fn entries(&self) -> Walk {
-        let parent = self.reuse.as_deref().map(Reuse::root).unwrap_or_default();
+        let parent = self.reuse.as_deref().map_or_default(Reuse::root);
         let root =
             File::open(&self.volumes).and_then(|root| Level::list(root, PathBuf::new(), parent));
         let levels = root

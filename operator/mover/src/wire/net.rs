@@ -37,7 +37,7 @@ impl Slots {
     pub(crate) fn take(&self) -> Option<Slot> {
         let next = |taken| (taken < self.limit).then_some(taken + 1);
         self.taken
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, next)
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, next)
             .ok()?;
         Some(Slot(self.taken.clone()))
     }

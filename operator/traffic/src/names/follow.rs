@@ -31,7 +31,6 @@ use super::{catalog::Catalog, probes::Probes, verify::Check, zones::name_servers
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Ends only with the uplink.
-#[must_use]
 pub fn follow<'a>(
     settings: &'a Settings,
     uplink: &'a Uplink,

@@ -263,8 +263,9 @@ mod tests {
     async fn serve_https(listener: TcpListener) {
         let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        let builder =
-            ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let builder = ServerConfig::builder_with_provider(
+            hanse_operator_member::environment::crypto_provider().into(),
+        );
         let builder = builder
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -174,8 +174,7 @@ impl<'a> Views<'a> {
         let before = rows.told.replace(slice.clone());
         let (exports, peers) = before
             .as_ref()
-            .map(|it| (it.exports.clone(), it.peers.clone()))
-            .unwrap_or_default();
+            .map_or_default(|it| (it.exports.clone(), it.peers.clone()));
         for key in changed_keys(&exports, &slice.exports) {
             due.rows.entry(Row::Export(key.clone())).or_default();
         }

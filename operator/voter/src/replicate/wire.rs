@@ -114,10 +114,7 @@ pub(super) fn write_membership(membership: &Membership) -> proto::Membership {
         .map(|(id, node)| proto::Node {
             id: *id,
             address: node.address.clone(),
-            key: node
-                .public_key()
-                .map(|key| key.0.to_vec())
-                .unwrap_or_default(),
+            key: node.public_key().map_or_default(|key| key.0.to_vec()),
         })
         .collect();
     proto::Membership {

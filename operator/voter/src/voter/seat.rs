@@ -96,7 +96,6 @@ impl SeatKeeper {
     /// readiness probe, and the seat is opened again. Meanwhile this member stays a host, through
     /// other voters. The process does not exit, because a process that could not restart would not
     /// stop its `Single` workloads when its lease expires (docs/adr/0019).
-    #[must_use]
     pub fn keep(mut self, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
             let mut failures = 0;

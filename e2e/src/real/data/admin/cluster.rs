@@ -54,8 +54,7 @@ pub(super) async fn start(commit: Option<&str>) -> Result<RealFleet> {
         .import_program("registry.example/busybox:1", "/bin/busybox")
         .await?;
     let definition = yaml::foreign_definition("secrets.example.com", "EncryptedSecret");
-    // The provider is set already if this process has started another fleet.
-    _ = rustls::crypto::ring::default_provider().install_default();
+    crate::fleet::install_crypto_provider();
     for machine in &fleet.machines {
         start_proxy(machine).await?;
         machine.apply(&definition).await?;

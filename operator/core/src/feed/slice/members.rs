@@ -338,7 +338,7 @@ mod tests {
         let (rows, received) = sent(&list, &before);
         assert!(rows.contains_key(&name(7)) && !rows.contains_key(&name(8)));
         assert!(rows.len() < 100, "{} rows", rows.len());
-        assert!(received == list.rows);
+        assert_eq!(received, list.rows);
     }
 
     proptest! {

@@ -252,12 +252,8 @@ impl Slices {
     fn follow_zones(&mut self, before: &State) -> Vec<WorkloadKey> {
         let mut workloads = Vec::new();
         for name in changed_keys(&before.members, &self.state.members) {
-            let [old, new] = [before, &self.state].map(|it| {
-                it.members
-                    .get(name)
-                    .map(|row| row.zones.clone())
-                    .unwrap_or_default()
-            });
+            let [old, new] = [before, &self.state]
+                .map(|it| it.members.get(name).map_or_default(|row| row.zones.clone()));
             if old == new {
                 continue;
             }

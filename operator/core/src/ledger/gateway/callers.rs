@@ -219,7 +219,7 @@ impl TargetPort {
             number: written
                 .as_u64()
                 .or_else(|| found?["containerPort"].as_u64()),
-            name: found.map(|it| it["name"].clone()).unwrap_or_default(),
+            name: found.map_or_default(|it| it["name"].clone()),
         }
     }
 

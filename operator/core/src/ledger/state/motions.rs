@@ -71,7 +71,7 @@ impl State {
     #[must_use]
     pub fn supporters(&self, motion: &Motion) -> BTreeSet<OwnerName> {
         let pending = self.trust.motions.iter().find(|it| it.motion == *motion);
-        let mut supporters = pending.map(|it| it.supporters.clone()).unwrap_or_default();
+        let mut supporters = pending.map_or_default(|it| it.supporters.clone());
         if motion.action == Action::Endorse {
             supporters.extend(
                 self.trust

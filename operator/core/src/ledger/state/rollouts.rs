@@ -121,7 +121,7 @@ impl State {
         };
         let Some(stable) = at_revision(newest, progress.stable) else {
             // A revision has become stable since the author's last slice. The author tries again.
-            let current = existing.map(|row| row.generation).unwrap_or_default();
+            let current = existing.map_or_default(|row| row.generation);
             return Err(Rejection::Conflict {
                 base: current,
                 current,

@@ -78,10 +78,7 @@ impl State {
                 .signatures
                 .iter()
                 .all(|it| it.links.len() <= MAX_LINKS);
-        let message = self
-            .federation
-            .map(|it| handover.message(&it))
-            .unwrap_or_default();
+        let message = self.federation.map_or_default(|it| handover.message(&it));
         let signers = signers(&handover.signatures, &message);
         let signed = self
             .voter_keys()

@@ -81,9 +81,7 @@ impl State {
         });
         let completed = completions_after_edit(existing, &spec);
         let listed = spec.companions(key);
-        let mut dropped = existing
-            .map(|row| row.spec.companions(key))
-            .unwrap_or_default();
+        let mut dropped = existing.map_or_default(|row| row.spec.companions(key));
         dropped.retain(|companion| !listed.contains(companion));
         let mut failed = existing.map(|row| row.failed.clone());
         if let Some(failed) = &mut failed {
@@ -344,9 +342,7 @@ fn completions_after_edit(
     existing: Option<&Workload>,
     spec: &WorkloadSpec,
 ) -> BTreeMap<ManifestId, Completion> {
-    let mut completed = existing
-        .map(|row| row.completed.clone())
-        .unwrap_or_default();
+    let mut completed = existing.map_or_default(|row| row.completed.clone());
     for hook in spec
         .manifests
         .iter()
@@ -362,10 +358,7 @@ fn completions_after_edit(
             _ => false,
         };
         if is_skipped {
-            let members = completed
-                .remove(&id)
-                .map(|it| it.members)
-                .unwrap_or_default();
+            let members = completed.remove(&id).map_or_default(|it| it.members);
             completed.insert(
                 id,
                 Completion {

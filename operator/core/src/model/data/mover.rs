@@ -79,7 +79,7 @@ pub(super) fn deployment(site: &Site<'_>, set: &VolumeSet<'_>, all: &[VolumeSet<
     let (name, labels) = set.endpoint(site.key);
     let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
     // A new circle means a new password, which a running pod would get a minute late.
-    let pod_annotations = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
+    let pod_annotations = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map_or_default(|it| it.circle.to_string())});
     let mut pod_labels = labels.clone();
     pod_labels[DATA_NODE_LABEL] = json!(site.key.id());
     let mut metadata = json!({"labels": pod_labels, "annotations": pod_annotations});

@@ -198,8 +198,7 @@ impl<'a> VolumeSet<'a> {
                 users.extend(
                     Value::from(mounting.pod)
                         .as_object()
-                        .map(fence_users)
-                        .unwrap_or_default(),
+                        .map_or_default(fence_users),
                 );
             } else {
                 users.extend(of_claims);

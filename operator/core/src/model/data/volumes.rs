@@ -132,7 +132,7 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
 
 fn consistency(spec: &WorkloadSpec) -> Consistency {
     let rules = spec.data.as_ref();
-    rules.map(|rules| rules.consistency).unwrap_or_default()
+    rules.map_or_default(|rules| rules.consistency)
 }
 
 fn endpoint(_: &WorkloadSpec, key: &WorkloadKey) -> (String, Value) {

@@ -57,8 +57,7 @@ fn assert_fields(object: Value, words: &str) {
     let refusal = strict()
         .check_fields(&manifest)
         .err()
-        .map(|it| it.to_string())
-        .unwrap_or_default();
+        .map_or_default(|it| it.to_string());
     assert!(
         refusal.contains(words) && refusal.is_empty() == words.is_empty(),
         "{manifest}: '{refusal}' instead of '{words}'"

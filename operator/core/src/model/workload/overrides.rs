@@ -487,7 +487,7 @@ mod tests {
     /// The objects in a member with the labels of [`bergen`].
     fn there(overrides: Value) -> Vec<Value> {
         let found = spec(overrides).unwrap().in_member(bergen).unwrap();
-        let manifests = found.map(|it| it.manifests).unwrap_or_default();
+        let manifests = found.map_or_default(|it| it.manifests);
         manifests.iter().map(|it| it.object().into()).collect()
     }
 

@@ -263,7 +263,7 @@ impl Offers {
                         }
                         Gives::Everything => {
                             let row = state.placements.get(&offer.workload, member);
-                            *gone = row.map(|row| row.share.clone()).unwrap_or_default();
+                            *gone = row.map_or_default(|row| row.share.clone());
                         }
                     }
                 }

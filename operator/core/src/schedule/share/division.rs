@@ -180,7 +180,7 @@ fn hosts_of_clients(
     shares: &Shares,
 ) -> BTreeSet<MemberName> {
     let anchor = context.endpoints.anchor();
-    let mut hosts = anchor.map(|it| hosts_of(it, shares)).unwrap_or_default();
+    let mut hosts = anchor.map_or_default(|it| hosts_of(it, shares));
     for (target, _) in context.counts.iter() {
         if context.is_together(target) {
             hosts.extend(hosts_of(target, held));

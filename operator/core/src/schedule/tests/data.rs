@@ -4,8 +4,6 @@ mod decisions;
 mod quorum;
 mod tenures;
 
-use proptest::prelude::*;
-
 use super::*;
 use crate::{
     data::{CopyReport, Role},

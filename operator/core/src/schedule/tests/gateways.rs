@@ -190,11 +190,7 @@ fn slices_of(federation: &mut Federation, followed: &mut Slices) -> [Slice; 3] {
 /// The members that the gateway of `acme-2` calls for Service `t1`.
 fn targets(slice: &Slice) -> Vec<String> {
     let tenant: Tenant = "acme/shop".parse().unwrap();
-    let peers = slice
-        .peers
-        .get(&tenant)
-        .map(|it| (**it).clone())
-        .unwrap_or_default();
+    let peers = slice.peers.get(&tenant).map_or_default(|it| (**it).clone());
     let exports = tenant
         .rows(&slice.exports)
         .map(|(key, it)| (key, it.as_ref()))

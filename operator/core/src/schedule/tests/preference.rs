@@ -1,7 +1,5 @@
 //! Which members come first, what a replica may cost, and what else must be true of a member.
 
-use proptest::prelude::*;
-
 use super::{capacity::web, *};
 use crate::{
     capacity::image_number,

@@ -55,7 +55,6 @@ const QUOTAS: &str = "quotas";
 pub(in crate::observe) const NOT_ENDED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Reports how much this cluster can still run, until `stop`.
-#[must_use]
 pub fn report_capacity<'a>(
     client: &'a Client,
     uplink: &'a Uplink,
@@ -68,7 +67,6 @@ pub fn report_capacity<'a>(
 /// The same for a cluster whose new nodes can have only `elastic_resources`, unless that list is
 /// empty.
 #[doc(hidden)]
-#[must_use]
 pub fn report_capacity_with<'a>(
     client: &'a Client,
     uplink: &'a Uplink,

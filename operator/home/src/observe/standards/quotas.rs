@@ -84,22 +84,12 @@ fn status(
 ) -> FederatedQuotaStatus {
     let mut status = object.status.clone().unwrap_or_default();
     status.observed_generation = object.metadata.generation;
-    status.hard = usage
-        .map(|usage| written_limits(&usage.hard))
-        .unwrap_or_default();
-    status.used = usage
-        .map(|usage| written_limits(&usage.used))
-        .unwrap_or_default();
+    status.hard = usage.map_or_default(|usage| written_limits(&usage.hard));
+    status.used = usage.map_or_default(|usage| written_limits(&usage.used));
     let invalid = limits_of(&object.spec.hard).err();
     let ready = match invalid.map(|message| ("InvalidSpec", message)).or(obstacle) {
         Some((reason, message)) => Condition::new(READY, false, reason, message, now),
-        None => Condition::new(
-            READY,
-            true,
-            "InForce",
-            usage.map(sources).unwrap_or_default(),
-            now,
-        ),
+        None => Condition::new(READY, true, "InForce", usage.map_or_default(sources), now),
     };
     set_condition(
         &mut status.conditions,

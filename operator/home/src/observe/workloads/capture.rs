@@ -205,9 +205,8 @@ impl Observer<'_> {
         rounds: &WorkQueue<ObjectKey>,
     ) -> Look {
         let key = (object.namespace().unwrap_or_default(), object.name_any());
-        let (last, upgrading_since, mut surroundings) = last
-            .map(|look| (Some(look.found), look.upgrading_since, look.surroundings))
-            .unwrap_or_default();
+        let (last, upgrading_since, mut surroundings) =
+            last.map_or_default(|look| (Some(look.found), look.upgrading_since, look.surroundings));
         let mut found = self.capture(&key, object, source, &mut surroundings).await;
         let mut is_written = found
             .as_ref()

@@ -15,6 +15,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::inspection::{Denial, Meeting, PodCredentials, PodRequest, SESSION_SERVER_NAME};
 use hanse_operator_member::{
     cluster::{CallError, Cluster, bounded, publish_event},
+    environment::crypto_provider,
     peer::meeting::Side,
 };
 use hyper::{
@@ -91,7 +92,7 @@ impl Session {
         };
         let own = rcgen::generate_simple_self_signed([SESSION_SERVER_NAME.to_owned()])
             .map_err(|error| failed(&error))?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         let mut roots = RootCertStore::empty();
         roots
             .add(own.cert.der().clone())
@@ -208,8 +209,7 @@ impl Session {
             .uri()
             .path_and_query()
             .cloned()
-            .map(Into::into)
-            .unwrap_or_default();
+            .map_or_default(Into::into);
         let headers = request
             .headers()
             .iter()

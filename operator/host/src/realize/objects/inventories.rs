@@ -71,10 +71,7 @@ impl<'a> Inventories<'a> {
 
     /// The workload's objects that have Hanse's marks.
     pub(crate) fn marked(&self, key: &WorkloadKey) -> Vec<(ObjectId, ScalePath)> {
-        self.lock()
-            .get(key)
-            .map(Inventory::marked)
-            .unwrap_or_default()
+        self.lock().get(key).map_or_default(Inventory::marked)
     }
 
     /// The objects that Hanse applied for a workload, from the watch cache.

@@ -165,7 +165,7 @@ impl Scope {
     pub(crate) async fn events(&self, client: &Client) -> Result<Response, CallError> {
         let (mut rows, mut older) = (Vec::new(), 0);
         let api = self.api(client, "", "Event");
-        let mut page = Some(first_page("")).filter(|_| !self.namespace.is_empty());
+        let mut page = (!self.namespace.is_empty()).then(|| first_page(""));
         while let Some(params) = page {
             let found = bounded(api.list(&params)).await?;
             for event in found.items.into_iter().flat_map(serde_json::to_value) {

@@ -31,7 +31,7 @@ pub(super) fn compare(
     live: &Claims,
 ) -> KnownClaims {
     let placement = built.verified.placement();
-    let before = known.map(|known| known.claims.clone()).unwrap_or_default();
+    let before = known.map_or_default(|known| known.claims.clone());
     let copied = built.verified.written().copied_claims();
     before.after(&copied, live, !placement.prepared, placement.orders.adopt)
 }

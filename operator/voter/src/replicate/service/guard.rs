@@ -241,9 +241,8 @@ impl RaftService {
         else {
             return true;
         };
-        let handovers = serde_json::from_slice(mandate)
-            .map(|it: Mandate| it.certificate.handovers)
-            .unwrap_or_default();
+        let handovers =
+            serde_json::from_slice(mandate).map_or_default(|it: Mandate| it.certificate.handovers);
         let roster = roster.follow(&handovers);
         let seats = |nodes: &BTreeSet<u64>| nodes.iter().copied().map(NodeId).collect();
         membership

@@ -164,7 +164,7 @@ fn follow(
     let sent = match received {
         Some((has, number)) if !attaches => slices.difference((has, *number), &newest),
         _ => {
-            let known = has.map(Known::of).unwrap_or_default();
+            let known = has.map_or_default(Known::of);
             let known = serde_json::to_vec(&known).unwrap();
             slices.whole(newest.clone(), &serde_json::from_slice(&known).unwrap())
         }
