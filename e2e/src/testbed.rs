@@ -25,10 +25,10 @@ use crate::{
     workspace,
 };
 
-const KUBERNETES: &str = "v1.36.3";
-const HELM: &str = "v4.2.4";
+const KUBERNETES: &str = "v1.37.3";
+const HELM: &str = "v4.3.3";
 /// The oldest Go that can read `go.mod`.
-const GO: &str = "1.26";
+const GO: &str = "1.27";
 
 /// The name of the binary beside that of the control plane, which `go build` takes from its
 /// directory.

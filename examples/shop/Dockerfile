@@ -1,5 +1,5 @@
 # The web tier and the file server. The build context is e2e/testbed.
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 WORKDIR /sources
 COPY go.mod go.sum ./
 COPY pod pod
