@@ -20,7 +20,7 @@ RELATIVE_LINK = re.compile(r"\]\((?![a-z]+://)([^)#]+)(#[^)]*)?\)")
 # The records of decisions would crowd the guides out of the search results.
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n"
 
-Navigation = list[str | dict[str, "Navigation"]]
+type Navigation = list[str | dict[str, Navigation]]
 
 
 def with_outside_links(page: Path, files_url: str) -> str:

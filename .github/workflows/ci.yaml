@@ -63,6 +63,14 @@ jobs:
           # target/testbed is cached instead: it holds the only program that is built with Go.
           cache: false
 
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: operator/cli/page/package.json
+
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+
       # CACHEDIR.TAG is how the tests recognise the build directory; Cargo writes it only into a new one.
       - uses: actions/cache@v5
         with:
