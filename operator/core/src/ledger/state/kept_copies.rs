@@ -127,7 +127,10 @@ impl State {
         row.longest_grace = Workload::grace_after(None, &row.spec);
         row.records.get_or_insert_default().keepers.clear();
         if let Some(lineage) = &mut row.lineage {
-            (lineage.consents.adopt, lineage.consents.choice) = (None, None);
+            lineage.consents.adopt = None;
+            lineage.consents.choice = None;
+            // The older copy of an earlier rewind went with the source's store.
+            lineage.consents.rewind = None;
             lineage.diverged.retain(|member| keepers.contains(member));
         }
         self.check_quota(key, None, &row)?;

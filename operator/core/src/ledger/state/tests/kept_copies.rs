@@ -4,7 +4,7 @@ use super::{
     sources::{put, sourced, upgraded_to},
     *,
 };
-use crate::rollout::Steering;
+use crate::{data::Rewind, rollout::Steering};
 
 const SOURCE: u8 = 4;
 
@@ -129,6 +129,20 @@ fn a_restore_brings_the_workload_back_with_its_keeper_as_a_follower() {
         }),
     ));
     assert_eq!(pending(&ledger), None);
+}
+
+#[test]
+fn a_restore_does_not_repeat_a_rewind_from_before_the_deletion() {
+    let (mut ledger, epoch) = deleted_at(Level::KEPT_COPIES);
+    let key = workload(WEB);
+    let row = ledger.state.workloads.get_mut(&key).unwrap();
+    row.lineage.as_mut().unwrap().consents.rewind = Some(Rewind {
+        epoch: Epoch(epoch - 1),
+        as_of: 1,
+    });
+    accepted(ledger.ask(SOURCE, &confirm(epoch)));
+    accepted(ledger.ask(1, &steer(Steering::Restore)));
+    assert_eq!(ledger.state.orders(&key, &member("four")).rewind, None);
 }
 
 #[test]
