@@ -102,8 +102,14 @@ async fn a_former_source_that_is_no_standby_ends_its_outdated_release() -> Resul
         Ok(())
     })
     .await?;
-    let list = ["list", "-n", "shop", "--short"];
-    assert_eq!(fleet.cluster(SOURCE)?.helm(&list).await?.trim(), "");
+    // A record that stayed would keep Helm from installing a release of that name.
+    await_condition("the former source has no Helm record", SOON, async || {
+        let get = ["get", "secrets", "-n", "shop", "-lname=wiki", "-oname"];
+        let left = fleet.kubectl(SOURCE, &get).await?;
+        ensure!(left.is_empty(), "it has {left}");
+        Ok(())
+    })
+    .await?;
     // The release only names this Secret, so it belongs to its cluster.
     let mail = fleet.value(SOURCE, "secret/mail", "shop", "{.data.key}");
     assert_eq!(mail.await?, "b3V0c2lkZQ==");

@@ -24,7 +24,7 @@ use kube::{
     api::{DeleteParams, ListParams, Patch},
     core::ObjectMeta,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -80,16 +80,46 @@ impl Sources<'_> {
         Ok(listed.into_iter().map(|record| record.metadata).collect())
     }
 
-    /// Shows the records to Helm, or hides them. A record that Helm uses has no owner, so that it
-    /// outlasts the workload.
-    pub(super) async fn relabel_records(
+    /// The `ownerReferences` of a hidden record. They name the workload's guard against Helm, so
+    /// that the record is deleted with the workload. Returns `None` if there is no guard.
+    async fn owners_of_hidden_record(&self, key: &WorkloadKey) -> Result<Option<Value>, CallError> {
+        let guard = ObjectId::named(key.namespace.as_str(), ("", "ConfigMap"), &guard_name(key));
+        let guard = self.stores.objects.get(&guard, "v1").await?;
+        Ok(guard.map(|guard| {
+            json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": guard.name_any(), "uid": guard.uid()}])
+        }))
+    }
+
+    /// Shows the records to Helm. They lose their owner, so that they outlast the workload.
+    pub(super) async fn show_records(
+        &self,
+        key: &WorkloadKey,
+        source: &Source,
+    ) -> Result<(), CallError> {
+        self.relabel_records(key, source, (OF_HANSE, OF_HELM), None)
+            .await
+    }
+
+    /// Hides the records of a former source from Helm, and makes them copies like any others.
+    pub(super) async fn hide_records(
+        &self,
+        key: &WorkloadKey,
+        source: &Source,
+    ) -> Result<(), CallError> {
+        let owners = self.owners_of_hidden_record(key).await?;
+        self.relabel_records(key, source, (OF_HELM, OF_HANSE), owners)
+            .await
+    }
+
+    async fn relabel_records(
         &self,
         key: &WorkloadKey,
         source: &Source,
         (from, to): (&str, &str),
+        owners: Option<Value>,
     ) -> Result<(), CallError> {
         let patch =
-            Patch::Merge(json!({"metadata": {"labels": {"owner": to}, "ownerReferences": null}}));
+            Patch::Merge(json!({"metadata": {"labels": {"owner": to}, "ownerReferences": owners}}));
         for name in self
             .records(key, source, from)
             .await?
@@ -216,11 +246,8 @@ impl Sources<'_> {
         key: &WorkloadKey,
         source: &Source,
     ) -> Result<(), Denial> {
-        let guard = ObjectId::named(key.namespace.as_str(), ("", "ConfigMap"), &guard_name(key));
-        let guard = self
-            .stores
-            .objects
-            .get(&guard, "v1")
+        let owners = self
+            .owners_of_hidden_record(key)
             .await
             .map_err(failed)?
             .ok_or_else(|| failed("its objects are not applied yet"))?;
@@ -272,8 +299,7 @@ impl Sources<'_> {
                 .and_then(|it| serde_json::from_value(it).ok())
                 .unwrap_or_default();
             labels.insert("owner".to_owned(), OF_HANSE.to_owned());
-            let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": guard.name_any(), "uid": guard.uid()});
-            let metadata = json!({"name": name, "labels": labels, "annotations": {COPIED_ANNOTATION: version}, "ownerReferences": [owner]});
+            let metadata = json!({"name": name, "labels": labels, "annotations": {COPIED_ANNOTATION: version}, "ownerReferences": owners});
             let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1", "metadata": metadata, "data": record.get("data")});
             bounded(api.patch(name, &applying(), &Patch::Apply(secret)))
                 .await

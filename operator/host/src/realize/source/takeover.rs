@@ -13,7 +13,6 @@ use hanse_core::{
     id::{Epoch, WorkloadKey},
     level::Level,
     rollout::Steering,
-    source::helm::{OF_HANSE, OF_HELM},
     statement::Statement,
     workload::{Manifest, ScalePath, Source, WorkloadSpec},
 };
@@ -164,8 +163,7 @@ impl Sources<'_> {
             self.drop_changed_fields(id, version).await?;
             self.give_to_maker(deployed).await?;
         }
-        self.relabel_records(key, &handover.source, (OF_HANSE, OF_HELM))
-            .await?;
+        self.show_records(key, &handover.source).await?;
         let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
         inventory
             .objects
@@ -308,8 +306,7 @@ impl Sources<'_> {
         if !allows_sources(self.stores.client, &observed.namespace).await? {
             return Ok(WaitingFor(super::missing_label(&observed.namespace)));
         }
-        self.relabel_records(key, source, (OF_HELM, OF_HANSE))
-            .await?;
+        self.hide_records(key, source).await?;
         self.release_database(observed).await?;
         for (id, version) in &objects_of(verified.spec(), observed) {
             self.adopt(key, verified.placement().epoch, source, (id, version))
@@ -400,8 +397,7 @@ impl Sources<'_> {
         if let Some(holder) = self.holder(key, &observed) {
             holder.close(true).await?;
         }
-        self.relabel_records(key, source, (OF_HELM, OF_HANSE))
-            .await?;
+        self.hide_records(key, source).await?;
         self.release_database(&observed).await?;
         for (id, version) in objects_of(&owned.spec, &observed) {
             if !id.is("", claims::CLAIM) && self.adopt(key, epoch, source, (&id, &version)).await? {
