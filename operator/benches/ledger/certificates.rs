@@ -3,7 +3,7 @@
 use std::{fs, path::Path, sync::Arc};
 
 use anyhow::{Error, Result};
-use hanse_operator::environment::crypto_provider;
+use hanse_operator::peer::tls::crypto_provider;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::{ClientConfig, RootCertStore, pki_types::PrivatePkcs8KeyDer, version::TLS13};
 

@@ -27,7 +27,7 @@ use tokio::{
 pub use self::seed::seed_engines_of_this_thread;
 #[doc(hidden)]
 pub use self::{seed::generator, suspends::Suspends};
-use crate::peer::{Network, TcpNetwork};
+use crate::peer::{Network, TcpNetwork, tls::crypto_provider};
 
 mod seed;
 mod suspends;
@@ -100,17 +100,6 @@ pub fn http_builder() -> reqwest::ClientBuilder {
     // reqwest requires a provider of cryptography even for plain HTTP.
     install_crypto_provider();
     reqwest::Client::builder()
-}
-
-/// The cryptography of every TLS connection.
-#[doc(hidden)]
-#[must_use]
-#[expect(
-    deprecated,
-    reason = "kube brings ring, and the alternative with post-quantum key exchange would be a second C library"
-)]
-pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 /// Makes [`crypto_provider`] the default of this process. A second call has no effect.

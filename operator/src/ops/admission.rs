@@ -41,7 +41,7 @@ use tracing::warn;
 
 use crate::{
     cluster::{Failures, bounded, merging},
-    environment::crypto_provider,
+    peer::tls::crypto_provider,
     realize::with_additions,
 };
 

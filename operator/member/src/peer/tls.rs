@@ -28,7 +28,6 @@ use x509_parser::{
 };
 
 use super::credentials::{Credentials, keys_of};
-use crate::environment::crypto_provider;
 
 /// gRPC uses HTTP/2 only.
 const ALPN: &[u8] = b"h2";
@@ -65,6 +64,17 @@ impl WrongKey {
         };
         cause.downcast_ref::<Self>().cloned()
     }
+}
+
+/// The cryptography of every TLS connection.
+#[doc(hidden)]
+#[must_use]
+#[expect(
+    deprecated,
+    reason = "kube brings ring, and the alternative with post-quantum key exchange would be a second C library"
+)]
+pub fn crypto_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 /// The configuration of a server that authenticates with `credentials`.

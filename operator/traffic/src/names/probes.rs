@@ -264,7 +264,7 @@ mod tests {
         let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
         let builder = ServerConfig::builder_with_provider(
-            hanse_operator_member::environment::crypto_provider().into(),
+            hanse_operator_member::peer::tls::crypto_provider().into(),
         );
         let builder = builder
             .with_safe_default_protocol_versions()

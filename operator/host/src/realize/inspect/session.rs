@@ -15,8 +15,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::inspection::{Denial, Meeting, PodCredentials, PodRequest, SESSION_SERVER_NAME};
 use hanse_operator_member::{
     cluster::{CallError, Cluster, bounded, publish_event},
-    environment::crypto_provider,
-    peer::meeting::Side,
+    peer::{meeting::Side, tls::crypto_provider},
 };
 use hyper::{
     Request, Response, StatusCode,
