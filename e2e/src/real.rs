@@ -25,7 +25,6 @@ use std::{fs, path::Path, time::Duration};
 use anyhow::{Context, Result};
 use flate2::read::GzDecoder;
 use futures::future::try_join_all;
-use tokio::process::Command;
 
 pub use self::{client::HttpClient, machine::Machine, switch::Switch};
 use self::{machine::Software, switch::Family};
@@ -34,9 +33,9 @@ use crate::{
     condition::hold_condition,
     fleet::all_turns,
     lock::FileLock,
-    package::{Archive, Image, Packages},
+    package::{Archive, Image, Packages, add_libraries},
     testbed::Testbed,
-    tool::{missing_program, output_of},
+    tool::missing_program,
     workspace::WorkDir,
 };
 
@@ -162,17 +161,9 @@ impl RealFleet {
 
     /// Gives each machine an image of a program of this host, with its shared libraries.
     pub async fn import_program(&self, image: &str, program: &str) -> Result<()> {
-        let linked = output_of(
-            &format!("ldd {program}"),
-            Command::new("ldd").arg(program),
-            "",
-        )
-        .await?;
-        let libraries = linked.split_whitespace().filter(|it| it.starts_with('/'));
         let mut files = Archive::default();
-        for path in libraries.chain([program]) {
-            files.add_program(path, fs::read(path)?);
-        }
+        files.add_program(program, fs::read(program)?);
+        add_libraries(&mut files, Path::new(program)).await?;
         let image = Image {
             name: image,
             entrypoint: program,

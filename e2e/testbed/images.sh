@@ -6,8 +6,9 @@ fail() {
   exit 1
 }
 
-# Prints the shared libraries that the given programs load.
-libraries_of() { ldd "$@" | grep -oP '\s\K/\S+' | sort -u; }
+# Prints the shared libraries that the given programs load. The system's directory comes first, because the loader of an image
+# would not find a newer library of this machine in /opt.
+libraries_of() { LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$@" | grep -oP '\s\K/\S+' | sort -u; }
 
 # write_image NAME IMAGE CONFIG: packs the directory NAME as the only layer of OUT/NAME.tar, in the format of `docker save`.
 write_image() {

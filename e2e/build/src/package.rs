@@ -4,6 +4,7 @@
 
 mod archive;
 mod image;
+mod libraries;
 
 use std::{
     fmt::Write as _,
@@ -16,7 +17,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use self::archive::{gzip, sha256};
-pub use self::{archive::Archive, image::Image};
+pub use self::{archive::Archive, image::Image, libraries::add_libraries};
 use crate::{binaries::Binaries, tool::output_of, workspace};
 
 /// The version of the programs, the chart and the image.
@@ -176,21 +177,7 @@ impl Packages {
     async fn files_of(&self, program: &Path, path: &str) -> Result<Archive> {
         let mut files = Archive::default();
         files.add_program(path, self.stripped(program).await?);
-        // The loader, glibc and libgcc that the program was linked against, each at its own path.
-        let libraries = output_of(
-            "ldd",
-            Command::new("ldd")
-                .arg(program)
-                .env_remove("LD_LIBRARY_PATH"),
-            "",
-        )
-        .await?;
-        for library in libraries
-            .split_whitespace()
-            .filter(|word| word.starts_with('/'))
-        {
-            files.add_program(library, read(Path::new(library))?);
-        }
+        add_libraries(&mut files, program).await?;
         for notice in [
             "/usr/share/doc/libc6/copyright",
             "/usr/share/doc/libgcc-s1/copyright",
