@@ -70,6 +70,13 @@ async fn await_kept_copy(fleet: &Fleet, is_listed: bool) -> Result<()> {
 async fn a_former_source_that_is_no_standby_ends_its_outdated_release() -> Result<()> {
     let mut fleet = protected_release("former-source").await?;
     let heir = await_standby(&fleet, SOURCE).await?;
+    let (record, owner) = (
+        "secret/sh.helm.release.v1.wiki.v1",
+        "{.metadata.labels.owner}",
+    );
+    fleet
+        .await_value(heir, record, "shop", owner, "hanse")
+        .await?;
     fleet.kill(SOURCE).await?;
     await_condition("the source is lost", SOON, async || {
         let lease = fleet.lease(heir, SOURCE).await?;
