@@ -228,10 +228,11 @@ pub async fn promotion_during_a_handover() -> Result<Report> {
 }
 
 /// A restore overwrites the password of a new install, and a later `helm rollback` brings that
-/// password back. The application has to keep the password of its data.
+/// password back. The application has to keep the password of its data, also if the administrator
+/// deletes the workload at once.
 pub async fn rollback_to_a_new_install() -> Result<Report> {
     let mut admin = Box::pin(Administrator::start(None)).await?;
-    for (name, shape) in [("own", OWN), ("guest", GUEST)] {
+    for (name, shape) in [("own", OWN), ("guest", GUEST), ("deleted", GUEST)] {
         admin.releases.push(Release::new(name.to_owned(), shape, 0));
     }
     let round = admin.work(async |release, fleet| {
@@ -239,10 +240,13 @@ pub async fn rollback_to_a_new_install() -> Result<Report> {
         release.take_turn(fleet, &[Step::Reinstall]).await?;
         // A held source denies Helm.
         release.move_to_source(fleet).await?;
-        for step in [Step::Upgrade, Step::Rollback, Step::Promote] {
-            release.take_turn(fleet, &[step]).await?;
+        release.take_turn(fleet, &[Step::Upgrade]).await?;
+        let mut steps = vec![Step::Rollback];
+        if release.name == "deleted" {
+            steps.push(Step::Leave { orphans: false });
         }
-        Ok(())
+        release.take_turn(fleet, &steps).await?;
+        release.take_turn(fleet, &[Step::Promote]).await
     });
     Box::pin(round).await?;
     admin.end().await

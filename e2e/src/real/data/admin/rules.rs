@@ -278,7 +278,7 @@ impl Release {
 
     /// Whether the source's Secret no longer fits the data. The status shows that only after the
     /// next look at the source.
-    async fn has_replaced_password(&self, fleet: &RealFleet) -> Result<bool> {
+    pub(super) async fn has_replaced_password(&self, fleet: &RealFleet) -> Result<bool> {
         let Some(password) = self.password.as_ref().filter(|_| self.shape.has_data()) else {
             return Ok(false);
         };

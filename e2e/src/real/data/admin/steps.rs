@@ -452,6 +452,7 @@ impl Release {
     }
 
     async fn uninstall(&mut self, fleet: &RealFleet, sequel: Sequel) -> Result<()> {
+        self.adopt_without_record(fleet).await?;
         self.move_to_source(fleet).await?;
         let copy = self.rely_on_copy(fleet).await?;
         let name = self.name.clone();
@@ -461,6 +462,23 @@ impl Release {
         self.run(fleet, self.source, &delete).await?;
         self.await_deletion(fleet, false).await?;
         self.after_the_loss(fleet, &copy, sequel).await
+    }
+
+    /// Follows the advice of a restore or a take-over in a cluster that has no record of Helm.
+    async fn adopt_without_record(&mut self, fleet: &RealFleet) -> Result<()> {
+        let list = format!("helm list -n {} --short", self.name);
+        if fleet
+            .machine(self.source)?
+            .shell(&list)
+            .await?
+            .trim()
+            .is_empty()
+        {
+            let adopt = self.helm_upgrade(self.values()).replace("NS", &self.name);
+            self.run(fleet, self.source, &adopt).await?;
+            self.judge(fleet).await?;
+        }
+        Ok(())
     }
 
     async fn after_the_loss(
@@ -510,6 +528,7 @@ impl Release {
     /// The new release generates another password, and may have empty claims. So the status has to
     /// lead back to the former release.
     pub(super) async fn reinstall(&mut self, fleet: &RealFleet) -> Result<()> {
+        self.adopt_without_record(fleet).await?;
         let copy = self.rely_on_copy(fleet).await?;
         // The default wait of Helm 4 takes an object that it has not seen yet for deleted, and may
         // end while a claim is still terminating.
@@ -636,6 +655,13 @@ impl Release {
         let delete = format!("kubectl -n {name} delete fwl {name} --wait=false");
         self.run(fleet, self.source, &delete).await?;
         self.await_deletion(fleet, true).await?;
+        if self.has_replaced_password(fleet).await? {
+            // A rollback has just brought back the password of a new install, so the follower keeps
+            // the only password of the data.
+            self.is_pinned = false;
+            self.check_copy(fleet, &Notes::new()).await?;
+            return self.restore(fleet).await;
+        }
         if orphans && !self.shape.has_data() {
             // The objects of an orphaned standby belong to its administrator.
             let namespace = self.namespace_in(self.follower());

@@ -8,7 +8,7 @@ use hanse_core::{
     id::WorkloadKey,
     rollout::Steering,
     slice::OwnedWorkload,
-    source::{FENCES_LABEL, HOLD_LABEL},
+    source::{FENCES_LABEL, HOLD_LABEL, has_discarded_values},
     state::{Keep, Removal},
     workload::GroupKind,
 };
@@ -152,10 +152,9 @@ impl Sources<'_> {
         }
         for secret in owned.spec.manifests.iter().filter(|it| it.kind == "Secret") {
             let is_replaced = |found: DynamicObject| {
-                let live = json!({"kind": "Secret", "metadata": found.metadata});
-                owned
-                    .watermark()
-                    .is_some_and(|watermark| watermark.is_replaced_by(&live))
+                let live = json!({"kind": "Secret", "metadata": found.metadata, "data": found.data["data"]});
+                let watermark = owned.watermark();
+                has_discarded_values(&live) || watermark.is_some_and(|it| it.is_replaced_by(&live))
             };
             if self
                 .living(&ObjectId::of(secret, namespace), "v1")
