@@ -295,6 +295,26 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
 }
 
 #[test]
+fn a_rewind_has_failed_once_the_planner_waits_for_a_copy_that_has_left_the_list() {
+    let listing = |time: &str, placed| {
+        let mut workload = workload(PlacementState::Ready, "Current");
+        testing::condition(&mut workload, "Placed", placed, "Any", "");
+        let mut status = status(workload);
+        let older = json!([{"asOf": time, "files": 7, "reason": "Schedule"}]);
+        status.data.as_mut().unwrap().copies[0].older = serde_json::from_value(older).unwrap();
+        status
+    };
+    let (chosen, next) = ("2026-01-01T03:00:00Z", "2026-01-01T04:00:00Z");
+    let plan = plan::rewind(&listing(chosen, True), chosen.parse().unwrap()).unwrap();
+    assert_eq!(plan.lapse(&listing(chosen, False)), None);
+    assert_eq!(plan.lapse(&listing(next, True)), None);
+    assert_eq!(
+        plan.lapse(&listing(next, False)).unwrap(),
+        "b has just dropped that copy: choose another from `kubectl hanse copies WORKLOAD`"
+    );
+}
+
+#[test]
 fn resync_promises_no_new_database_to_a_drained_member() {
     let mut status = status(workload(PlacementState::Ready, "Diverged"));
     status.excluded = vec![testing::exclusion("b", "Drained", "its owner drains it")];
