@@ -26,12 +26,14 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/spf13/pflag"
+	corev1 "k8s.io/api/core/v1"
 	nodefast "sigs.k8s.io/kwok/kustomize/stage/node/fast"
 	nodelease "sigs.k8s.io/kwok/kustomize/stage/node/heartbeat-with-lease"
 	podfast "sigs.k8s.io/kwok/kustomize/stage/pod/fast"
 	kwokconfig "sigs.k8s.io/kwok/pkg/config"
 	kwokcmd "sigs.k8s.io/kwok/pkg/kwok/cmd"
 	kwoklog "sigs.k8s.io/kwok/pkg/log"
+	kwokcel "sigs.k8s.io/kwok/pkg/utils/cel"
 )
 
 // components has the compiled components. Each constructs its command only when it runs, because two commands of
@@ -58,6 +60,23 @@ func main() {
 	fail("the component %q is neither compiled nor installed: %v", os.Args[0], err)
 }
 
+// fillTypeCache registers the types of kwok's expressions before its controllers start. Each stage does that on first
+// use, in a global map without a lock, so a kwok that starts with nodes and pods could crash.
+func fillTypeCache() {
+	for _, self := range []any{(*corev1.Node)(nil), (*corev1.Pod)(nil)} {
+		_, err := kwokcel.NewEnvironment(kwokcel.EnvironmentConfig{
+			Types:       kwokcel.DefaultTypes,
+			Conversions: kwokcel.DefaultConversions,
+			Methods:     kwokcel.FuncsToMethods(kwokcel.DefaultFuncs),
+			Funcs:       kwokcel.DefaultFuncs,
+			Vars:        map[string]any{"self": self},
+		})
+		if err != nil {
+			fail("failed to register the types of kwok: %v", err)
+		}
+	}
+}
+
 // kwok simulates the kubelet of every fake node.
 func kwok() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -76,6 +95,7 @@ func kwok() {
 	command := kwokcmd.NewCommand(ctx)
 	command.PersistentFlags().AddFlagSet(early)
 	keepIdentity()
+	fillTypeCache()
 	if err := command.ExecuteContext(ctx); err != nil {
 		logger.Error("kwok ends", err)
 		os.Exit(1)
