@@ -127,9 +127,18 @@ pub(crate) async fn rewind(
     rewind: &Rewind,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let workload = Workload::read(client, namespace, &rewind.common.workload).await?;
+    let common = &rewind.common;
+    let workload = Workload::read(client.clone(), namespace, &common.workload).await?;
     let plan = plan::rewind(&workload.status, rewind.to);
-    carry_out(&workload, plan, &rewind.common, streams).await
+    let plan = confirmed(&workload, plan, common, streams)?;
+    if !common.yes {
+        // A user may take minutes to answer, and a mover keeps a dropped copy only for a short time.
+        let present = Workload::read(client, namespace, &common.workload).await?;
+        if let Some(missed) = plan.missed_copy(&present.status) {
+            return Err(workload.refusal(&missed));
+        }
+    }
+    streams.answer_line(&decision::decide(&workload, &plan, common.timeout).await?)
 }
 
 pub(crate) async fn promote(
@@ -258,6 +267,17 @@ async fn carry_out(
     common: &Common,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
+    let plan = confirmed(workload, plan, common, streams)?;
+    streams.answer_line(&decision::decide(workload, &plan, common.timeout).await?)
+}
+
+/// The plan, once the user has seen its consequence and agreed.
+fn confirmed(
+    workload: &Workload,
+    plan: Result<Plan, String>,
+    common: &Common,
+    streams: &mut Streams<'_>,
+) -> Result<Plan, Failure> {
     let plan = plan.map_err(|why| workload.refusal(&why))?;
     if let Some(warning) = lost_host::warning(&workload.status) {
         streams.explain(&format!("{warning}\n"))?;
@@ -268,8 +288,7 @@ async fn carry_out(
         common.yes,
         streams,
     )?;
-    let result = decision::decide(workload, &plan, common.timeout).await?;
-    streams.answer_line(&result)
+    Ok(plan)
 }
 
 /// Shows `warning` even with `--yes`, and then asks `question`.

@@ -24,14 +24,14 @@ use crate::{
     base::{
         gaps::Gaps,
         identity::{Content, Position},
-        older::{self, Listed, Reason},
+        older::{self, Reason},
         orders,
         problem::{self, Cause, contain},
     },
     files::volume,
     store::{
         Store, archive,
-        state::{Delivery, Received, Round, RoundStep, Staged},
+        state::{Delivery, Received, Round, RoundStep, Staged, State},
         upkeep,
     },
 };
@@ -311,9 +311,9 @@ impl Follower {
         self.store.update(|state| state.thin_out(retention, now))
     }
 
-    /// The older copies, the oldest first.
-    pub(crate) fn older(&self) -> Vec<Listed> {
-        self.store.state().listed()
+    /// The state of its store.
+    pub(crate) fn state(&self) -> State {
+        self.store.state()
     }
 
     /// Whether the restored copy lacks an unreadable file. Stopping the application would not close

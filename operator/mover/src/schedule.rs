@@ -84,7 +84,7 @@ pub(crate) fn serve(
             None => start().map(|started| primary = Some(started)),
         };
         if is_starting && let Ok(state) = state::load(&paths.store) {
-            status.lock().older = state.listed();
+            status.lock().list_copies(state);
         }
         status.lock().ready = outcome.is_ok();
         publish_problem(&outcome, status);
@@ -248,7 +248,8 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
         if status.age.map(|age| age.as_of) != as_of {
             status.age = as_of.map(Age::since);
         }
-        (status.older, status.transferred) = (follower.older(), follower.transferred);
+        status.list_copies(follower.state());
+        status.transferred = follower.transferred;
         status.is_busy = error.is_some_and(anyhow::Error::is::<problem::NoMoment>)
             || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {

@@ -14,9 +14,10 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    base::older::Listed,
+    base::older::{Listed, Withdrawn, seconds},
     follower::loan::Lender,
     primary::snapshot::Snapshots,
+    store::state::State,
     wire::net::{self, DeadlineReader},
 };
 
@@ -73,6 +74,8 @@ pub(crate) struct Status {
     /// The message of the last attempt, if it failed.
     pub problem: Option<String>,
     pub older: Vec<Listed>,
+    /// The copies that have just left `older`.
+    pub withdrawn: Vec<Withdrawn>,
     /// The bytes of all copies so far, in both directions.
     pub transferred: u64,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
@@ -81,6 +84,14 @@ pub(crate) struct Status {
     pub snapshots: Option<Arc<Snapshots>>,
     /// Lends a follower's copies to rehearsals.
     pub lender: Option<Arc<Lender>>,
+}
+
+impl Status {
+    /// Reports the older copies of a store with this state.
+    pub(crate) fn list_copies(&mut self, state: State) {
+        self.older = state.listed();
+        self.withdrawn = state.withdrawn;
+    }
 }
 
 /// Serves the endpoints in the background.
@@ -239,6 +250,12 @@ pub(crate) fn metrics(status: &Status) -> String {
     }
     for copy in &status.older {
         _ = writeln!(text, "# KEPT {}", serde_json::json!(copy));
+    }
+    let now = seconds(SystemTime::now());
+    for withdrawn in status.withdrawn.iter().filter(|copy| copy.is_reported(now)) {
+        let mut copy = serde_json::json!(withdrawn.copy.listed);
+        copy["isWithdrawn"] = true.into();
+        _ = writeln!(text, "# KEPT {copy}");
     }
     text
 }

@@ -7,7 +7,8 @@ use hanse_core::{
     id::{Epoch, MemberName},
 };
 use hanse_crds::{
-    ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
+    ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, OlderCopy,
+    PlacementState,
     condition::{
         DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED,
         SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED,
@@ -373,15 +374,10 @@ impl Plan {
         matches!(self.decision, DataDecision::HandOver { .. })
     }
 
-    /// Why a rewind will not begin: the planner keeps the primary running, because a new copy has
-    /// pushed the chosen copy out of the list.
-    fn missed_copy(&self, status: &FederatedWorkloadStatus) -> Option<String> {
-        let DataDecision::Rewind {
-            epoch: decided,
-            member,
-            as_of,
-        } = &self.decision
-        else {
+    /// Why the rewind is no longer possible according to a later `status`: a new copy has pushed
+    /// the chosen copy out of the list.
+    pub(super) fn missed_copy(&self, status: &FederatedWorkloadStatus) -> Option<String> {
+        let DataDecision::Rewind { member, as_of, .. } = &self.decision else {
             return None;
         };
         let data = status.data.as_ref()?;
@@ -391,27 +387,15 @@ impl Plan {
             let mut copies = data.copies.iter();
             &copies.find(|copy| copy.member == member.as_str())?.older
         };
-        let as_of = as_of.cast_signed();
-        // A member that reports no list has dropped nothing.
-        let is_dropped = !listed.is_empty()
-            && listed
-                .iter()
-                .all(|older| older.as_of.0.as_second() != as_of);
-        let mut conditions = status.conditions.iter();
-        let waits =
-            conditions.any(|row| row.type_ == PLACED && row.status == ConditionStatus::False);
-        let runs_on = epoch(data.epoch) == *decided && is_primary_ready(status, data);
-        (is_dropped && waits && runs_on).then(|| {
-            format!("{member} has just dropped that copy: choose another from `kubectl hanse copies WORKLOAD`")
+        let is_chosen = |older: &OlderCopy| older.as_of.0.as_second() == as_of.cast_signed();
+        (!listed.iter().any(is_chosen)).then(|| {
+            format!("{member} no longer lists that copy: choose another from `kubectl hanse copies WORKLOAD`")
         })
     }
 
-    /// Why the chosen member will not start: its older copy is gone, or `status` shows a later
-    /// epoch with another primary.
+    /// Why the chosen member will not start, once `status` shows a later epoch with another
+    /// primary.
     pub(super) fn lapse(&self, status: &FederatedWorkloadStatus) -> Option<String> {
-        if let Some(missed) = self.missed_copy(status) {
-            return Some(missed);
-        }
         let (decided, member) = match &self.decision {
             DataDecision::HandOver { epoch, member }
             | DataDecision::Rewind { epoch, member, .. } => (epoch, member),

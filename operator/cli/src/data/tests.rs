@@ -295,22 +295,19 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
 }
 
 #[test]
-fn a_rewind_has_failed_once_the_planner_waits_for_a_copy_that_has_left_the_list() {
-    let listing = |time: &str, placed| {
-        let mut workload = workload(PlacementState::Ready, "Current");
-        testing::condition(&mut workload, "Placed", placed, "Any", "");
-        let mut status = status(workload);
+fn a_rewind_is_refused_if_its_copy_leaves_the_list_before_the_confirmation() {
+    let listing = |time: &str| {
+        let mut status = status(workload(PlacementState::Ready, "Current"));
         let older = json!([{"asOf": time, "files": 7, "reason": "Schedule"}]);
         status.data.as_mut().unwrap().copies[0].older = serde_json::from_value(older).unwrap();
         status
     };
     let (chosen, next) = ("2026-01-01T03:00:00Z", "2026-01-01T04:00:00Z");
-    let plan = plan::rewind(&listing(chosen, True), chosen.parse().unwrap()).unwrap();
-    assert_eq!(plan.lapse(&listing(chosen, False)), None);
-    assert_eq!(plan.lapse(&listing(next, True)), None);
+    let plan = plan::rewind(&listing(chosen), chosen.parse().unwrap()).unwrap();
+    assert_eq!(plan.missed_copy(&listing(chosen)), None);
     assert_eq!(
-        plan.lapse(&listing(next, False)).unwrap(),
-        "b has just dropped that copy: choose another from `kubectl hanse copies WORKLOAD`"
+        plan.missed_copy(&listing(next)).unwrap(),
+        "b no longer lists that copy: choose another from `kubectl hanse copies WORKLOAD`"
     );
 }
 

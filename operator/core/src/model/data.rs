@@ -265,7 +265,7 @@ pub struct CopyReport {
     /// The bytes that copying takes in a day at its recent pace; 0 until that is known.
     #[serde(skip_serializing_if = "is_default")]
     pub bytes_per_day: u64,
-    /// The older copies in this member's store, the oldest first.
+    /// The older copies in this member's store, the oldest first, and then the withdrawn copies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub older: Vec<OlderCopy>,
 }
@@ -284,6 +284,11 @@ pub struct OlderCopy {
     pub files: u64,
     /// Why it is kept.
     pub reason: KeptFor,
+    /// Whether `data.keep` has just dropped it. The status no longer lists such a copy, and a
+    /// rewind that a user has already requested still reaches it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_withdrawn: bool,
 }
 
 /// Why a follower keeps an older copy.
@@ -307,11 +312,18 @@ impl CopyReport {
             as_of,
             files: 0,
             reason: KeptFor::Replaced,
+            is_withdrawn: false,
         };
         Self {
             older: vec![saved],
             ..Self::default()
         }
+    }
+
+    /// The older copies from which a user may choose, the oldest first.
+    #[doc(hidden)]
+    pub fn listed_copies(&self) -> impl Iterator<Item = &OlderCopy> {
+        self.older.iter().filter(|copy| !copy.is_withdrawn)
     }
 
     /// The report of a member with this database, and with the `volumes` beside it. The copy is

@@ -60,7 +60,7 @@ pub(super) fn status(
 }
 
 fn older_copies(report: &CopyReport) -> Vec<OlderCopy> {
-    let copies = report.older.iter().filter_map(|older| {
+    let copies = report.listed_copies().filter_map(|older| {
         let as_of = Time(Timestamp::from_second(count(older.as_of)).ok()?);
         Some(OlderCopy::new(
             as_of,

@@ -14,6 +14,10 @@ const MAX_PINNED: usize = 3;
 /// store too.
 const REMOVAL_KEPT_FOR: Duration = Duration::from_hours(24 * 7);
 
+/// How long an older copy stays in the store after it has left the list of older copies. A user may
+/// have chosen the copy for a rewind whose order has not arrived yet.
+const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
+
 const HOUR: u64 = 3_600;
 
 /// The retention rules of `data.keep`.
@@ -59,6 +63,19 @@ pub(crate) struct Withdrawn {
     pub copy: Older,
     /// When the copy left the list of older copies, in seconds since 1970.
     pub since: u64,
+}
+
+impl Withdrawn {
+    /// Whether the store may drop the copy. `now` is in seconds since 1970.
+    pub(crate) fn has_expired(&self, now: u64) -> bool {
+        now.abs_diff(self.since) >= WITHDRAWN_FOR.as_secs()
+    }
+
+    /// Whether the planner may still stop a primary for a rewind to this copy. The second half of
+    /// the copy's time is left for that stop.
+    pub(crate) fn is_reported(&self, now: u64) -> bool {
+        now.abs_diff(self.since) < WITHDRAWN_FOR.as_secs() / 2
+    }
 }
 
 pub(crate) fn seconds(time: SystemTime) -> u64 {

@@ -1,10 +1,6 @@
 //! The state of a store. It is one file, so that each transition is one atomic write.
 
-use std::{
-    fs, io,
-    path::Path,
-    time::{Duration, SystemTime},
-};
+use std::{fs, io, path::Path, time::SystemTime};
 
 use anyhow::{Context, Result};
 use rustic_core::Id;
@@ -20,10 +16,6 @@ use crate::base::{
 
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
-
-/// How long an older copy stays in the store after it has left the list of older copies. A user may
-/// have chosen the copy for a rewind whose order has not arrived yet.
-const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
 
 /// The maximum number of withdrawn copies that stay in the store.
 const MAX_WITHDRAWN: usize = 32;
@@ -191,8 +183,7 @@ impl State {
         let dropped = listed.into_iter().filter(|copy| !self.older.contains(copy));
         self.withdrawn
             .extend(dropped.map(|copy| Withdrawn { copy, since: now }));
-        self.withdrawn
-            .retain(|it| now.abs_diff(it.since) < WITHDRAWN_FOR.as_secs());
+        self.withdrawn.retain(|copy| !copy.has_expired(now));
         self.withdrawn
             .drain(..self.withdrawn.len().saturating_sub(MAX_WITHDRAWN));
     }

@@ -3,6 +3,7 @@
 use std::{fs, time::SystemTime};
 
 use rustic_core::{FileType, Id};
+use serde_json::{Value, json};
 
 use super::{Site, cause, pair};
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
         problem,
     },
     follower::rewind::{Rewind, rewind},
+    status::{self, Status},
 };
 
 fn kept(site: &Site) -> Vec<(Reason, u64)> {
@@ -127,7 +129,17 @@ fn a_rewind_reaches_a_copy_that_has_just_left_the_list() {
     primary.write("file", "third");
     let mut follower = replica.follow(&source);
     follower.copy_once().unwrap();
-    assert!(!follower.older().contains(&chosen));
+    let mut status = Status::default();
+    status.list_copies(follower.state());
+    assert!(!status.older.contains(&chosen));
+    let metrics = status::metrics(&status);
+    let (_, last) = metrics.rsplit_once("# KEPT ").unwrap();
+    assert_eq!(
+        serde_json::from_str::<Value>(last).unwrap(),
+        json!({"asOf": 1, "files": chosen.files, "reason": "Schedule", "isWithdrawn": true})
+    );
+    status.withdrawn[0].since -= 60;
+    assert!(!status::metrics(&status).contains("isWithdrawn"));
 
     let mut later = replica.store().state();
     later.thin_out(

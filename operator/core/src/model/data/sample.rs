@@ -131,6 +131,7 @@ impl Sample {
             own.files = own
                 .files
                 .saturating_add(nearest.map_or(0, |copy| copy.files));
+            own.is_withdrawn |= nearest.is_some_and(|copy| copy.is_withdrawn);
             nearest.is_some()
         });
         self

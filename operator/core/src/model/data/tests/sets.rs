@@ -161,6 +161,27 @@ fn a_copy_is_as_old_as_its_oldest_set_and_absent_without_any_set() {
 }
 
 #[test]
+fn a_copy_that_one_set_has_withdrawn_is_reported_and_no_longer_listed() {
+    let sample = |is_withdrawn: bool| {
+        let copy =
+            json!({"asOf": 7, "files": 2, "reason": "Schedule", "isWithdrawn": is_withdrawn});
+        Sample {
+            older: vec![serde_json::from_value(copy).unwrap()],
+            ..Sample::default()
+        }
+    };
+    let report = CopyReport {
+        older: sample(false).with_set(sample(true)).older,
+        ..CopyReport::default()
+    };
+    assert_eq!(
+        json!(report.older),
+        json!([{"asOf": 7, "files": 4, "reason": "Schedule", "isWithdrawn": true}])
+    );
+    assert_eq!(report.listed_copies().next(), None);
+}
+
+#[test]
 fn a_mover_and_its_pods_get_one_selinux_level_unless_they_name_a_level() {
     let key = "acme/shop/web".parse().unwrap();
     let level_of = |mut object: Value| {
