@@ -564,14 +564,19 @@ impl Release {
 
     pub(super) async fn move_to_source(&mut self, fleet: &RealFleet) -> Result<()> {
         if self.shape.has_data() && self.primary(fleet).await? != self.source {
-            let promote = format!(
-                "kubectl hanse promote {0}/{0} {1} --yes",
-                self.name, self.source
-            );
-            self.run(fleet, self.source, &promote).await?;
+            self.make_primary(fleet, self.source).await?;
             self.judge(fleet).await?;
         }
         Ok(())
+    }
+
+    async fn make_primary(&mut self, fleet: &RealFleet, member: &str) -> Result<()> {
+        let promote = format!("kubectl hanse promote {0}/{0} {member} --yes", self.name);
+        match self.run(fleet, self.source, &promote).await {
+            // The automatic return to the source has just ended.
+            Err(error) if format!("{error:#}").contains("is its primary already") => Ok(()),
+            promoted => promoted.map(drop),
+        }
     }
 
     /// Without `--yes`, a script gets only a promotion that loses nothing.
@@ -586,9 +591,7 @@ impl Release {
             self.remark(&format!("no promotion: {}", question.replace('\n', " ")));
             return Ok(());
         }
-        let promote = format!("kubectl hanse promote {name}/{name} {member} --yes");
-        let promoted = self.run(fleet, self.source, &promote).await;
-        promoted.map(drop).context("Service")
+        self.make_primary(fleet, member).await.context("Service")
     }
 
     async fn toggle_pin(&mut self, fleet: &RealFleet) -> Result<()> {
