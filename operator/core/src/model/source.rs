@@ -28,7 +28,7 @@ pub use self::{
 #[doc(hidden)]
 pub use self::{
     claims::{KnownClaims, LiveClaim},
-    discarded::{discard_values, has_discarded_values},
+    discarded::{DISCARDED_ANNOTATION, discard_values, has_discarded_values},
     hold::FENCES_LABEL,
     owners::{INDIRECT_KINDS, Owners},
 };

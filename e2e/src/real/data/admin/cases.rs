@@ -229,15 +229,23 @@ pub async fn promotion_during_a_handover() -> Result<Report> {
 
 /// A restore overwrites the password of a new install, and a later `helm rollback` brings that
 /// password back. The application has to keep the password of its data, also if the administrator
-/// deletes the workload at once.
+/// deletes the workload at once, and also in a new source.
 pub async fn rollback_to_a_new_install() -> Result<Report> {
     let mut admin = Box::pin(Administrator::start(None)).await?;
-    for (name, shape) in [("own", OWN), ("guest", GUEST), ("deleted", GUEST)] {
+    for (name, shape) in [
+        ("own", OWN),
+        ("guest", GUEST),
+        ("deleted", GUEST),
+        ("moved", OWN),
+    ] {
         admin.releases.push(Release::new(name.to_owned(), shape, 0));
     }
     let round = admin.work(async |release, fleet| {
         release.take_turn(fleet, &[Step::Install]).await?;
         release.take_turn(fleet, &[Step::Reinstall]).await?;
+        if release.name == "moved" {
+            release.take_turn(fleet, &[Step::TakeOver]).await?;
+        }
         // A held source denies Helm.
         release.move_to_source(fleet).await?;
         release.take_turn(fleet, &[Step::Upgrade]).await?;

@@ -131,6 +131,17 @@ fn a_secret_that_returns_to_the_values_that_a_restore_has_overwritten_counts_as_
 }
 
 #[test]
+fn the_secret_of_a_new_source_recognises_the_values_that_the_former_source_has_discarded() {
+    let secret = |uid: &str, password: &str| json!({"metadata": {"uid": uid}, "data": {"password": password}});
+    let is_discarded = |password: &str| {
+        let mut live = secret("new", password);
+        json_patch::merge(&mut live, &discard_values(&secret("former", "installed")));
+        has_discarded_values(&live)
+    };
+    assert_eq!(["installed", "restored"].map(is_discarded), [true, false]);
+}
+
+#[test]
 fn a_whole_capture_has_the_replicas_the_grown_claims_and_the_prerequisites() {
     let size = |storage: &str| json!({"resources": {"requests": {"storage": storage}}, "storageClassName": "fast"});
     let set = json!({"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": size("1Gi")}]});

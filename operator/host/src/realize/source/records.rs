@@ -2,7 +2,8 @@
 //! hosts, where Helm does not see them until a takeover.
 //!
 //! A record has the chart and all its values, so it stays out of the ledger and of other owners'
-//! clusters.
+//! clusters. The hashes of the passwords that a restore has overwritten travel with the records,
+//! because a rollback in a new source would bring these passwords back.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,8 +12,12 @@ use hanse_core::{
     inspection::{Denial, Query, Request, Response, SignedRequest},
     level::Level,
     slice::Slice,
-    source::helm::{COPIED_ANNOTATION, OF_HANSE, OF_HELM, guard_name},
-    workload::Source,
+    source::{
+        DISCARDED_ANNOTATION,
+        helm::{COPIED_ANNOTATION, OF_HANSE, OF_HELM, guard_name},
+    },
+    watermark::Watermark,
+    workload::{Source, WorkloadSpec},
 };
 use hanse_operator_member::{
     cluster::{CallError, allows_sources, applying, bounded, merging, optional},
@@ -28,7 +33,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::Sources;
+use super::{Sources, deployed::Deployed};
 use crate::realize::objects::id::ObjectId;
 
 /// The number of records that are copied: Helm's default for `--history-max`.
@@ -42,9 +47,27 @@ const COPY_EVERY: Duration = Duration::from_mins(1);
 
 const COPY_AGAIN: Duration = Duration::from_secs(10);
 
-/// The workload's generation, and whether an upgrade is under way. A new version, or the end of an
-/// upgrade, means a new record.
-type ReleaseVersion = (Generation, bool);
+/// A new version, the end of an upgrade and a restore each change the records.
+#[derive(PartialEq)]
+struct ReleaseVersion {
+    generation: Generation,
+    is_upgrading: bool,
+    watermark: Option<Watermark>,
+}
+
+/// The last attempt to copy the records of one release.
+struct Attempt {
+    version: ReleaseVersion,
+    next_at: Instant,
+    has_failed: bool,
+}
+
+/// The annotation [`DISCARDED_ANNOTATION`] of each Secret that has it, by the Secret's name.
+type DiscardedValues = BTreeMap<String, String>;
+
+fn annotation<'a>(object: &'a ObjectMeta, name: &str) -> Option<&'a String> {
+    object.annotations.as_ref()?.get(name)
+}
 
 fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
     record
@@ -88,6 +111,44 @@ impl Sources<'_> {
         Ok(guard.map(|guard| {
             json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": guard.name_any(), "uid": guard.uid()}])
         }))
+    }
+
+    /// Reads the hashes of discarded values from the workload's Secrets in this source.
+    async fn discarded_values(
+        &self,
+        key: &WorkloadKey,
+        spec: &WorkloadSpec,
+    ) -> Result<DiscardedValues, CallError> {
+        let mut discarded = DiscardedValues::new();
+        for secret in spec.manifests.iter().filter(|it| it.kind == "Secret") {
+            let found = optional(self.secrets(key).get_metadata(&secret.name)).await?;
+            let hash = found.and_then(|it| it.metadata.annotations?.remove(DISCARDED_ANNOTATION));
+            discarded.extend(hash.map(|hash| (secret.name.clone(), hash)));
+        }
+        Ok(discarded)
+    }
+
+    /// Writes the hashes of discarded values from the hidden records into the workload's Secrets in
+    /// this new source.
+    pub(super) async fn inherit_discarded_values(
+        &self,
+        key: &WorkloadKey,
+        source: &Source,
+        objects: &[Deployed],
+    ) -> Result<(), CallError> {
+        let mut discarded = DiscardedValues::new();
+        for record in self.records(key, source, OF_HANSE).await? {
+            let text = annotation(&record, DISCARDED_ANNOTATION).map_or("", String::as_str);
+            discarded.append(&mut serde_json::from_str(text).unwrap_or_default());
+        }
+        for secret in objects.iter().filter(|it| it.id.is("", "Secret")) {
+            if let Some(hash) = discarded.get(&secret.id.name) {
+                let patch = json!({"metadata": {"annotations": {DISCARDED_ANNOTATION: hash}}});
+                let objects = self.stores.objects;
+                objects.merge(&secret.id, &secret.version, &patch).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Shows the records to Helm. They lose their owner, so that they outlast the workload.
@@ -145,7 +206,9 @@ impl Sources<'_> {
         let source = owned
             .and_then(|owned| owned.spec.source.as_deref())
             .filter(|source| source.member == self.stores.cluster.member);
-        let source = source.ok_or_else(|| failed("it is not the source"))?;
+        let (owned, source) = owned
+            .zip(source)
+            .ok_or_else(|| failed("it is not the source"))?;
         if !allows_sources(self.stores.client, key.namespace.as_str())
             .await
             .map_err(failed)?
@@ -156,10 +219,14 @@ impl Sources<'_> {
         records.retain(|record| !label(record, "status").starts_with("pending-"));
         records
             .sort_by_key(|record| std::cmp::Reverse(label(record, "version").parse::<u32>().ok()));
+        let discarded = self.discarded_values(key, &owned.spec).await;
+        let discarded = discarded.map_err(failed)?;
+        // With a new hash in its version, each record is copied again.
+        let hashes: String = discarded.values().map(String::as_str).collect();
         let versions: BTreeMap<_, _> = records
             .into_iter()
             .take(MAX_RECORDS)
-            .filter_map(|it| it.name.zip(it.resource_version))
+            .filter_map(|it| Some((it.name?, it.resource_version? + &hashes)))
             .collect();
         let Some(name) = name else {
             return Ok(Response::Records(versions));
@@ -169,23 +236,22 @@ impl Sources<'_> {
         }
         let record = bounded(self.secrets(key).get(name)).await.map_err(failed)?;
         Ok(Response::Record(
-            json!({"labels": record.labels(), "data": record.data}).to_string(),
+            json!({"labels": record.labels(), "data": record.data, "discarded": discarded})
+                .to_string(),
         ))
     }
 
     /// Copies the records of each Helm release whose source is another member. Runs until the
     /// future is dropped.
     pub(in crate::realize) async fn copy_records(&self) {
-        let (mut slices, mut due) = (
-            self.stores.uplink.slice(),
-            BTreeMap::<WorkloadKey, (ReleaseVersion, Instant, bool)>::new(),
-        );
+        let mut slices = self.stores.uplink.slice();
+        let mut due = BTreeMap::<WorkloadKey, Attempt>::new();
         loop {
             let slice = slices
                 .borrow_and_update()
                 .clone()
                 .filter(|slice| slice.federation.level >= Level::SESSIONS);
-            let earlier = std::mem::take(&mut due);
+            let mut earlier = std::mem::take(&mut due);
             let Some(slice) = &slice else {
                 if slices.changed().await.is_err() {
                     return;
@@ -193,23 +259,28 @@ impl Sources<'_> {
                 continue;
             };
             for key in slice.placements.keys() {
-                let Some((source, sign)) = self.followed_source(slice, key) else {
+                let Some((source, version)) = self.followed_source(slice, key) else {
                     continue;
                 };
-                let last = earlier.get(key).copied();
-                let next = match last {
-                    Some(last @ (known, at, _)) if known == sign && at > Instant::now() => last,
-                    _ => match Box::pin(self.copy_records_of(slice, key, source)).await {
-                        Ok(()) => (sign, Instant::now() + COPY_EVERY, false),
-                        Err(error) => {
-                            if last.is_none_or(|(.., has_failed)| !has_failed) {
-                                warn!(workload = %key, %error, "cannot copy Helm's records from the source, retrying");
-                            }
-                            (sign, Instant::now() + COPY_AGAIN, true)
+                let attempt = match earlier.remove(key) {
+                    Some(last) if last.version == version && last.next_at > Instant::now() => last,
+                    last => {
+                        let result = Box::pin(self.copy_records_of(slice, key, source)).await;
+                        if let Err(error) = &result
+                            && last.is_none_or(|last| !last.has_failed)
+                        {
+                            warn!(workload = %key, %error, "cannot copy Helm's records from the source, retrying");
                         }
-                    },
+                        let has_failed = result.is_err();
+                        let pause = if has_failed { COPY_AGAIN } else { COPY_EVERY };
+                        Attempt {
+                            version,
+                            next_at: Instant::now() + pause,
+                            has_failed,
+                        }
+                    }
                 };
-                due.insert(key.clone(), next);
+                due.insert(key.clone(), attempt);
             }
             sleep(LOOK_EVERY).await;
             if due.is_empty() && slices.changed().await.is_err() {
@@ -236,8 +307,13 @@ impl Sources<'_> {
             .stores
             .inventories
             .has(key, |known| known.source.is_none());
+        let version = ReleaseVersion {
+            generation: owned.generation,
+            is_upgrading: owned.upgrade().is_some(),
+            watermark: owned.watermark().cloned(),
+        };
         (row.lease.is_held() && row.level >= Level::SESSIONS && is_follower)
-            .then(|| (source, (owned.generation, owned.upgrade().is_some())))
+            .then_some((source, version))
     }
 
     async fn copy_records_of(
@@ -273,9 +349,8 @@ impl Sources<'_> {
         for (name, version) in of_release {
             let version = format!("{}/{version}", source.member);
             let copy = copies.iter().find(|copy| copy.name.as_ref() == Some(name));
-            let is_current = copy
-                .and_then(|copy| copy.annotations.as_ref()?.get(COPIED_ANNOTATION))
-                == Some(&version);
+            let is_current =
+                copy.and_then(|copy| annotation(copy, COPIED_ANNOTATION)) == Some(&version);
             // This cluster's own Helm may have a release of the same name.
             if is_current
                 || copy.is_none()
@@ -299,7 +374,10 @@ impl Sources<'_> {
                 .and_then(|it| serde_json::from_value(it).ok())
                 .unwrap_or_default();
             labels.insert("owner".to_owned(), OF_HANSE.to_owned());
-            let metadata = json!({"name": name, "labels": labels, "annotations": {COPIED_ANNOTATION: version}, "ownerReferences": owners});
+            let mut annotations = BTreeMap::from([(COPIED_ANNOTATION, version)]);
+            let discarded = record.get("discarded").filter(|it| **it != json!({}));
+            annotations.extend(discarded.map(|it| (DISCARDED_ANNOTATION, it.to_string())));
+            let metadata = json!({"name": name, "labels": labels, "annotations": annotations, "ownerReferences": owners});
             let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1", "metadata": metadata, "data": record.get("data")});
             bounded(api.patch(name, &applying(), &Patch::Apply(secret)))
                 .await

@@ -163,6 +163,8 @@ impl Sources<'_> {
             self.drop_changed_fields(id, version).await?;
             self.give_to_maker(deployed).await?;
         }
+        self.inherit_discarded_values(key, &handover.source, &handover.objects)
+            .await?;
         self.show_records(key, &handover.source).await?;
         let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
         inventory
