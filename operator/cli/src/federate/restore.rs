@@ -35,6 +35,14 @@ fn condition<'a>(status: &'a FederatedWorkloadStatus, kind: &str) -> Option<&'a 
     status.conditions.iter().find(|row| row.type_ == kind)
 }
 
+/// The condition `Protected`, while it says that the source lacks its objects.
+fn unfinished_restore(status: &FederatedWorkloadStatus) -> Option<&Condition> {
+    condition(status, PROTECTED).filter(|row| {
+        row.status == ConditionStatus::False
+            && [RESTORING, SOURCE_NOT_CAPTURED].contains(&row.reason.as_str())
+    })
+}
+
 /// The next thing to do.
 #[derive(Debug, PartialEq)]
 enum RestoreStep {
@@ -57,8 +65,7 @@ fn step_of(status: &FederatedWorkloadStatus, is_deleted: bool) -> RestoreStep {
             |(_, member)| RestoreStep::Promote(member.clone()),
         );
     }
-    let unfinished =
-        protected.filter(|row| [RESTORING, SOURCE_NOT_CAPTURED].contains(&row.reason.as_str()));
+    let unfinished = unfinished_restore(status);
     if is_deleted && unfinished.is_none() {
         return RestoreStep::Done;
     }
@@ -124,7 +131,16 @@ pub(super) async fn run(
             RestoreStep::Promote(member) => format!("the start in {member}"),
             RestoreStep::Wait(step) => step,
         };
-        progress.show(&step, streams);
+        // These messages advise the command that is running, so only a timeout shows them.
+        let is_restoring = unfinished_restore(&status).is_some();
+        progress.show(
+            if is_restoring {
+                "the source's objects"
+            } else {
+                &step
+            },
+            streams,
+        );
         if Instant::now() > deadline {
             return Err(Failure::TimedOut {
                 what: format!("{namespace}/{name} is not restored"),
