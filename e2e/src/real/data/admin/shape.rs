@@ -1,6 +1,7 @@
 //! The kinds of releases, and their values for the chart.
 
 use rand::{RngExt as _, rngs::StdRng};
+use serde::Deserialize;
 
 /// The size of a new claim. The volumes have room for its store after several expansions.
 const FIRST_SIZE_MIB: u32 = 50;
@@ -37,10 +38,11 @@ pub(super) struct Shape {
 }
 
 /// The values that steps change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Values {
     pub(super) version: u32,
     pub(super) replicas: u32,
+    #[serde(rename = "size")]
     pub(super) size_mib: u32,
 }
 

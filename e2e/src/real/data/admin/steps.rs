@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     cluster::OWN_FOLLOWER,
@@ -270,8 +270,9 @@ impl Release {
         self.run(fleet, self.source, &federate).await.map(drop)
     }
 
-    /// Runs Helm for the application and its control. Returns false if a held source has denied it.
-    async fn helm(&mut self, fleet: &RealFleet, command: &str) -> Result<bool> {
+    /// Runs Helm for the application, and gives the control the resulting `values`. Returns false
+    /// if a held source has denied the command.
+    async fn helm(&mut self, fleet: &RealFleet, command: &str, values: Values) -> Result<bool> {
         let own = command.replace("NS", &self.name);
         match self.run(fleet, self.source, &own).await {
             Err(error) if format!("{error:#}").contains("Hanse stops Helm here") => {
@@ -279,7 +280,10 @@ impl Release {
                 Ok(false)
             }
             Err(error) => Err(error.context("Service")),
-            Ok(_) => self.run_on_control(fleet, command).await.map(|()| true),
+            Ok(_) => {
+                let upgrade = self.helm_upgrade(values);
+                self.run_on_control(fleet, &upgrade).await.map(|()| true)
+            }
         }
     }
 
@@ -291,7 +295,7 @@ impl Release {
     }
 
     async fn deploy(&mut self, fleet: &RealFleet, values: Values) -> Result<()> {
-        if self.helm(fleet, &self.helm_upgrade(values)).await? {
+        if self.helm(fleet, &self.helm_upgrade(values), values).await? {
             self.note_revision(values);
         }
         Ok(())
@@ -335,13 +339,32 @@ impl Release {
         }
     }
 
+    /// Helm's history lacks a scaling by kubectl, and the revisions after a backup of etcd. So the
+    /// control gets the values of the revision that Helm returns to.
     async fn roll_back(&mut self, fleet: &RealFleet) -> Result<()> {
-        let earlier = self.revisions[self.revisions.len() - 2];
+        let Some(earlier) = self.values_of_earlier_revision(fleet).await? else {
+            return Ok(());
+        };
         let rollback = format!("helm rollback {} -n NS --force-conflicts", self.name);
-        if self.helm(fleet, &rollback).await? {
+        if self.helm(fleet, &rollback, earlier).await? {
             self.note_revision(earlier);
         }
         Ok(())
+    }
+
+    async fn values_of_earlier_revision(&self, fleet: &RealFleet) -> Result<Option<Values>> {
+        let source = fleet.machine(self.source)?;
+        let release = format!("{0} -n {0} -o json", self.name);
+        let history = format!("helm history {release} --max 2");
+        let history: Vec<Value> = serde_json::from_str(&source.shell(&history).await?)?;
+        let [earlier, _] = &history[..] else {
+            return Ok(None);
+        };
+        let values = format!(
+            "helm get values {release} --revision {}",
+            earlier["revision"]
+        );
+        Ok(Some(serde_json::from_str(&source.shell(&values).await?)?))
     }
 
     async fn enlarge(&mut self, fleet: &RealFleet) -> Result<()> {
