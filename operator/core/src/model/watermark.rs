@@ -81,6 +81,12 @@ impl Watermark {
         }
     }
 
+    /// The revision of Helm's newest record.
+    #[must_use]
+    pub fn helm_revision(&self) -> Option<u32> {
+        self.helm.map(|record| record.revision)
+    }
+
     pub(crate) fn is_of(&self, source: &Source) -> bool {
         self.takeovers == source.takeovers
     }

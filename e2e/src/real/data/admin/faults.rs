@@ -1,7 +1,10 @@
 //! The faults. Each begins while all releases are protected, hits all of them, and ends with its
 //! repair.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use rand::{RngExt as _, rngs::StdRng};
@@ -10,7 +13,7 @@ use serde_json::Value;
 use super::{
     Administrator,
     cluster::{self, OWN_FOLLOWER},
-    release::{Release, ready_pods},
+    release::{Release, name_of, ready_pods},
     rules::FAILOVER_WITHIN,
 };
 use crate::{
@@ -174,6 +177,11 @@ impl Administrator {
         })
         .await?;
         self.lose_power(HOME).await?;
+        let mut records = BTreeMap::new();
+        for release in self.releases.iter().filter(|it| it.source == HOME) {
+            let copied = release.copied_records(&self.fleet).await?;
+            records.insert(release.name.clone(), copied);
+        }
         let restore = format!("cd '{disk}'; rm -r etcd; mv backup etcd");
         self.fleet.machine(OWN_FOLLOWER)?.shell(&restore).await?;
         self.announce(&format!("the etcd of {HOME} is restored"));
@@ -187,13 +195,27 @@ impl Administrator {
                 ensure!(release.is_uncaptured(fleet).await?, "it does not");
                 Ok(())
             });
-            noticed.await.context("Truth")
+            noticed.await.context("Truth")?;
+            let copied = &records[&release.name];
+            let now = release.copied_records(fleet).await?;
+            ensure!(
+                now.is_superset(copied),
+                "Data: the follower had Helm's records {copied:?}, and has {now:?}"
+            );
+            Ok(())
         })
         .await
     }
 }
 
 impl Release {
+    /// The names of Helm's records in the follower.
+    async fn copied_records(&self, fleet: &RealFleet) -> Result<BTreeSet<String>> {
+        let mut secrets = self.objects(fleet, self.follower(), "secrets").await?;
+        secrets.retain(|secret| secret["type"] == "helm.sh/release.v1");
+        Ok(secrets.iter().map(|it| name_of(it).to_owned()).collect())
+    }
+
     /// The application comes up in its other member with its data, unless it is pinned.
     async fn check_failover(&mut self, fleet: &RealFleet, lost: &str, since_ms: u64) -> Result<()> {
         let member = self.other_than(lost);

@@ -5,7 +5,7 @@
 //! clusters. The hashes of the passwords that a restore has overwritten travel with the records,
 //! because a rollback in a new source would bring these passwords back.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use hanse_core::{
     id::{Generation, MemberName, WorkloadKey},
@@ -75,6 +75,10 @@ fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
         .as_ref()
         .and_then(|labels| labels.get(name))
         .map_or("", String::as_str)
+}
+
+fn revision_of(record: &ObjectMeta) -> Option<u32> {
+    label(record, "version").parse().ok()
 }
 
 fn failed(error: impl std::fmt::Display) -> Denial {
@@ -217,8 +221,13 @@ impl Sources<'_> {
         }
         let mut records = self.records(key, source, OF_HELM).await.map_err(failed)?;
         records.retain(|record| !label(record, "status").starts_with("pending-"));
-        records
-            .sort_by_key(|record| std::cmp::Reverse(label(record, "version").parse::<u32>().ok()));
+        records.sort_by_key(|record| Reverse(revision_of(record)));
+        // A source that has returned from a backup, or has a new install, must not cost the
+        // followers the records of the captured version.
+        let captured = owned.watermark().and_then(Watermark::helm_revision);
+        if records.first().is_some_and(|it| revision_of(it) < captured) {
+            return Err(failed("its records are older than the captured version"));
+        }
         let discarded = self.discarded_values(key, &owned.spec).await;
         let discarded = discarded.map_err(failed)?;
         // With a new hash in its version, each record is copied again.
