@@ -2,7 +2,7 @@
 //! if the workload may have it.
 
 use hanse_core::{
-    data::KeptFor,
+    data::{CopyReport, KeptFor},
     id::{MemberName, WorkloadKey},
     level::Level,
     reason::Reason,
@@ -138,7 +138,7 @@ pub(super) fn for_failed_start(
         .source_copy()
         .filter(|_| level >= Level::OWN_REWINDS)
         .into_iter()
-        .flat_map(|report| report.listed_copies());
+        .flat_map(CopyReport::listed_copies);
     let before = older.filter(|copy| {
         copy.reason != KeptFor::Replaced
             && after_ms.is_none_or(|after_ms| copy.as_of.saturating_add(1) < after_ms / 1_000)
