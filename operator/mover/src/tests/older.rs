@@ -138,7 +138,9 @@ fn a_rewind_reaches_a_copy_that_has_just_left_the_list() {
         serde_json::from_str::<Value>(last).unwrap(),
         json!({"asOf": 1, "files": chosen.files, "reason": "Schedule", "isWithdrawn": true})
     );
-    status.withdrawn[0].since -= 60;
+    for withdrawn in &mut status.withdrawn {
+        withdrawn.since -= 60;
+    }
     assert!(!status::metrics(&status).contains("isWithdrawn"));
 
     let mut later = replica.store().state();
