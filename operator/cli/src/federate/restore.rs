@@ -31,6 +31,10 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(45);
 const DONE_WITHIN: Duration = Duration::from_mins(5);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
+/// How long `Protected` may still advise this very command: two looks at the source. A message that
+/// lasts longer names a real obstacle.
+const OUTDATED_FOR: Duration = Duration::from_secs(20);
+
 fn condition<'a>(status: &'a FederatedWorkloadStatus, kind: &str) -> Option<&'a Condition> {
     status.conditions.iter().find(|row| row.type_ == kind)
 }
@@ -83,15 +87,7 @@ pub(super) async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let here = federation.member.as_deref().ok_or(Failure::NoFederation)?;
-    let api = Api::<FederatedWorkload>::namespaced(client.clone(), namespace);
-    let find = async || {
-        federation::answer(
-            Asked::of("get", WORKLOADS).within(namespace),
-            api.get_opt(name),
-        )
-        .await
-    };
-    let found = find().await?;
+    let found = find(&client, (namespace, name)).await?;
     let is_in_ledger = |object: &FederatedWorkload| {
         let ready = object
             .status
@@ -106,52 +102,17 @@ pub(super) async fn run(
     } else {
         // A new object of this name has only waited, and the ledger's version takes its place.
         if found.is_some() {
+            let api = Api::<FederatedWorkload>::namespaced(client.clone(), namespace);
             let asked = Asked::of("delete", WORKLOADS).within(namespace);
             federation::answer(asked, api.delete(name, &DeleteParams::default())).await?;
         }
         let workload = format!("{namespace}/{name}");
         federation::request(&client, RESTORE_ANNOTATION, &workload, ANSWERED_WITHIN).await?;
     }
-    let (deadline, mut progress) = (Instant::now() + DONE_WITHIN, Progress::default());
-    let (mut is_labelled, mut promoted) = (false, None);
-    loop {
-        let found = find().await?;
-        if found.is_some() && !is_labelled {
-            allow_sources(&client, namespace).await?;
-            is_labelled = true;
-        }
-        let status = found.and_then(|object| object.status).unwrap_or_default();
-        let step = match step_of(&status, is_deleted) {
-            RestoreStep::Done => break,
-            RestoreStep::Promote(member) if promoted.is_none() => {
-                data::start_copy(client.clone(), (namespace, name), &member, streams).await?;
-                promoted = Some(member);
-                continue;
-            }
-            RestoreStep::Promote(member) => format!("the start in {member}"),
-            RestoreStep::Wait(step) => step,
-        };
-        // These messages advise the command that is running, so only a timeout shows them.
-        let is_restoring = unfinished_restore(&status).is_some();
-        progress.show(
-            if is_restoring {
-                "the source's objects"
-            } else {
-                &step
-            },
-            streams,
-        );
-        if Instant::now() > deadline {
-            return Err(Failure::TimedOut {
-                what: format!("{namespace}/{name} is not restored"),
-                after: DONE_WITHIN,
-                hint: format!("The decision stands: {step}"),
-            });
-        }
-        sleep(LOOK_EVERY).await;
-    }
+    let promoted = await_restore(&client, (namespace, name), is_deleted, streams).await?;
     streams.answer_line(&format!("{namespace}/{name} is restored"))?;
-    let source = find().await?.and_then(|object| object.spec.source);
+    let restored = find(&client, (namespace, name)).await?;
+    let source = restored.and_then(|object| object.spec.source);
     if let Some(release) = source.and_then(|source| source.helm_release) {
         explain_missing_records(client.clone(), namespace, &release, streams).await?;
     }
@@ -162,6 +123,60 @@ pub(super) async fn run(
             clean(&member)
         )),
         None => Ok(()),
+    }
+}
+
+async fn find(
+    client: &Client,
+    (namespace, name): (&str, &str),
+) -> Result<Option<FederatedWorkload>, Failure> {
+    let api = Api::namespaced(client.clone(), namespace);
+    let asked = Asked::of("get", WORKLOADS).within(namespace);
+    federation::answer(asked, api.get_opt(name)).await
+}
+
+/// Waits until the workload is restored. Returns the member whose copy it has started, if the source
+/// has lost its data.
+async fn await_restore(
+    client: &Client,
+    (namespace, name): (&str, &str),
+    is_deleted: bool,
+    streams: &mut Streams<'_>,
+) -> Result<Option<String>, Failure> {
+    let began = Instant::now();
+    let mut progress = Progress::default();
+    let mut is_labelled = false;
+    let mut promoted = None;
+    loop {
+        let found = find(client, (namespace, name)).await?;
+        if found.is_some() && !is_labelled {
+            allow_sources(client, namespace).await?;
+            is_labelled = true;
+        }
+        let status = found.and_then(|object| object.status).unwrap_or_default();
+        let step = match step_of(&status, is_deleted) {
+            RestoreStep::Done => return Ok(promoted),
+            RestoreStep::Promote(member) if promoted.is_none() => {
+                data::start_copy(client.clone(), (namespace, name), &member, streams).await?;
+                promoted = Some(member);
+                continue;
+            }
+            RestoreStep::Promote(member) => format!("the start in {member}"),
+            RestoreStep::Wait(step) => step,
+        };
+        if unfinished_restore(&status).is_some() && began.elapsed() < OUTDATED_FOR {
+            progress.show("the source's objects", streams);
+        } else {
+            progress.show(&step, streams);
+        }
+        if began.elapsed() > DONE_WITHIN {
+            return Err(Failure::TimedOut {
+                what: format!("{namespace}/{name} is not restored"),
+                after: DONE_WITHIN,
+                hint: format!("The decision stands: {step}"),
+            });
+        }
+        sleep(LOOK_EVERY).await;
     }
 }
 
