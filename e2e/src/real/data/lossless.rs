@@ -192,12 +192,10 @@ impl Drill {
         let time = kept["asOf"].as_str().unwrap_or_default();
         let copies = self.shell(HOME, "kubectl hanse copies shop/files").await?;
         ensure!(copies.contains(time), "{copies}");
-        let said = self
-            .shell(
-                HOME,
-                &format!("kubectl hanse rewind shop/files --to {time} --yes"),
-            )
-            .await?;
+        // The plugin reads a confirmation only from a terminal.
+        let rewind = format!("kubectl hanse rewind shop/files --to {time}");
+        let confirmed = format!("echo y | script --quiet --return --command '{rewind}' /dev/null");
+        let said = self.shell(HOME, &confirmed).await?;
         ensure!(said.contains("the primary is ready in riga"), "{said}");
         let after = await_condition("the files are listed", SOON, async || {
             self.clients.list(&self.fleet, FILES).await
