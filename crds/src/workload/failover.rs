@@ -88,7 +88,8 @@ pub struct FailoverRules {
 #[serde(rename_all = "camelCase")]
 pub struct FailbackRules {
     /// Time that the member must be continuously available before failback: `1s` to `24h`, or `Never`. Defaults to `10m`.
-    /// Its replicas become ready there first. Only workloads that qualify for `surge` fail back automatically.
+    /// Its replicas become ready there first. Only workloads that qualify for `surge`, and `Divided` workloads with a `source`,
+    /// fail back automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION_OR_NEVER))]
     pub after: Option<String>,

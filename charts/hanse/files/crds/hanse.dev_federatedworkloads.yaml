@@ -230,7 +230,7 @@ spec:
                     description: Rules for moving replicas back to a member that was lost or drained.
                     properties:
                       after:
-                        description: 'Time that the member must be continuously available before failback: `1s` to `24h`, or `Never`. Defaults to `10m`. Its replicas become ready there first. Only workloads that qualify for `surge` fail back automatically.'
+                        description: 'Time that the member must be continuously available before failback: `1s` to `24h`, or `Never`. Defaults to `10m`. Its replicas become ready there first. Only workloads that qualify for `surge`, and `Divided` workloads with a `source`, fail back automatically.'
                         maxLength: 6
                         pattern: ^([0-9]{1,5}[smh]|Never)$
                         type: string

@@ -383,8 +383,12 @@ impl Workload {
     /// ended. A running task would be given up with its host.
     #[must_use]
     pub fn may_surge(&self) -> bool {
+        self.spec.may_surge() && self.have_tasks_ended()
+    }
+
+    fn have_tasks_ended(&self) -> bool {
         let is_over = |id: &ManifestId| !id.group_kind.ends() || self.has_ended(id);
-        self.spec.may_surge() && self.spec.tasks().iter().all(is_over)
+        self.spec.tasks().iter().all(is_over)
     }
 
     pub(super) fn has_ended(&self, task: &ManifestId) -> bool {
@@ -444,5 +448,11 @@ impl Workload {
     pub fn failback_after(&self) -> Option<Duration> {
         let after = self.spec.failback_after();
         after.filter(|_| self.may_surge())
+    }
+
+    /// As [`WorkloadSpec::failback_to`], once all its tasks that end have ended.
+    pub(crate) fn failback_to(&self, member: &MemberName) -> Option<Duration> {
+        let after = self.spec.failback_to(member);
+        after.filter(|_| self.have_tasks_ended())
     }
 }

@@ -3,7 +3,8 @@
 //! Each row records its reason. While a row says that a member was lost or drained, and that member
 //! has no share of the workload, other members run its share. Once that member has been healthy
 //! without a break for `failover.failback.after`, it is due to get its share back. The planner's
-//! module `failback` then moves the replicas.
+//! module `failback` then moves the replicas. The source of a workload is due in the same way,
+//! whatever the reason for which other members have its replicas.
 //!
 //! A workload with `placement.rebalance` needs no such row: each member that has been healthy for
 //! [`FAILBACK_AFTER`] may get a share. If the owner has just requested a rebalance, any member may
@@ -19,7 +20,7 @@ use crate::{
     command::Scheduling,
     id::{MemberName, WorkloadKey},
     reason::Reason,
-    state::{Decision, MAX_DECISIONS, Workload},
+    state::{Decision, MAX_DECISIONS},
     workload::{FAILBACK_AFTER, Share},
 };
 
@@ -56,9 +57,13 @@ impl Returns {
         }
         let rows = input.state.placements.of(key);
         let gone = rows.filter_map(|(_, row)| row.reason.gone());
-        let away = gone.filter(|member| input.state.placements.get(key, member).is_none());
+        let source = workload.spec.source.as_ref().map(|source| &source.member);
+        let away = gone.chain(source).filter(|member| {
+            input.state.placements.get(key, member).is_none()
+                && workload.failback_to(member).is_some()
+        });
         let away: BTreeSet<_> = away.cloned().collect();
-        if !away.is_empty() && workload.failback_after().is_some() {
+        if !away.is_empty() {
             self.away.insert(key.clone(), away);
         }
     }
@@ -94,13 +99,12 @@ impl Returns {
                 .map(|most| most.saturating_sub(moved(input.state.decisions(key), input.time)));
         }
         for (key, members) in &self.away {
-            let workload = input.state.workloads.get(key);
-            let Some(after) = workload.and_then(Workload::failback_after) else {
+            let Some(workload) = input.state.workloads.get(key) else {
                 continue;
             };
             let is_due = |name: &&MemberName| {
-                let since = self.well.get(*name);
-                since.is_some_and(|since| input.now.saturating_sub(*since) >= after)
+                let wait = self.well.get(*name).zip(workload.failback_to(name));
+                wait.is_some_and(|(since, after)| input.now.saturating_sub(*since) >= after)
             };
             for name in members.iter().filter(is_due) {
                 observations.of_mut(key).give_back(name);

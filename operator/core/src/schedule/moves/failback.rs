@@ -39,8 +39,8 @@ pub(crate) fn add(
     {
         return;
     }
-    let transfer = Transfer::failback(context, shares)
-        .or_else(|| Transfer::to_source(context, shares))
+    let transfer = Transfer::to_source(context, shares)
+        .or_else(|| Transfer::failback(context, shares))
         .or_else(|| Transfer::rebalance(context, shares, budget));
     if let Some(transfer) = transfer {
         budget.note_waits_for_room(true);
@@ -82,14 +82,9 @@ impl<'a> Transfer<'a> {
     /// From the members that took over replicas to the returned members that had them.
     fn failback(context: &'a WorkloadContext<'a>, shares: &'a Shares) -> Option<Self> {
         let reason = |member| Reason::MemberReturned { member };
-        let returned = context
-            .observations
-            .into_iter()
-            .flat_map(WorkloadObservations::returned)
-            .filter(|name| !context.placed.contains_key(*name));
         // A member that gets replicas for another reason needs no failback.
         let receivers: BTreeMap<_, _> = started(context, reason)
-            .chain(returned)
+            .chain(returned(context))
             .filter(|name| may_receive(context, name) && !has_replicas(shares, name))
             .map(|name| (name.clone(), u32::MAX))
             .collect();
@@ -101,19 +96,24 @@ impl<'a> Transfer<'a> {
         Self::new(context, shares, receivers, hosts, reason)
     }
 
-    /// From all other hosts to a source that has got replicas without a failback, as by scaling up.
-    /// Its tool runs all replicas there anyway.
+    /// From all other hosts to the source, whose tool runs all replicas there anyway. The source
+    /// waits for its failback, unless it has got a replica in another way, as by scaling up.
     fn to_source(context: &'a WorkloadContext<'a>, shares: &'a Shares) -> Option<Self> {
         let source = &context.workload.spec.source.as_ref()?.member;
+        let reason = |member| Reason::MemberReturned { member };
+        let mut receivers = started(context, reason).chain(returned(context));
+        let is_due = has_replicas(shares, source) || receivers.any(|name| name == source);
         let is_allowed =
-            context.workload.failback_after().is_some() && may_receive(context, source);
-        let hosts = shares.keys().filter(|name| has_replicas(shares, name));
-        let hosts: Vec<_> = hosts.cloned().collect();
-        if !is_allowed || hosts.len() < 2 || !hosts.contains(source) {
+            context.workload.failback_to(source).is_some() && may_receive(context, source);
+        let donors = shares
+            .keys()
+            .filter(|name| *name != source && has_replicas(shares, name));
+        let mut hosts: Vec<_> = donors.cloned().collect();
+        if !is_due || !is_allowed || hosts.is_empty() {
             return None;
         }
+        hosts.insert(0, source.clone());
         let receivers = [(source.clone(), u32::MAX)].into();
-        let reason = |member| Reason::MemberReturned { member };
         Self::new(context, shares, receivers, hosts, reason)
     }
 
@@ -340,6 +340,15 @@ fn started<'a>(
         .iter()
         .filter(move |(name, row)| row.surge.is_some() && row.reason == reason((*name).clone()))
         .map(|(name, _)| name)
+}
+
+/// The members whose failback is due and has not started.
+fn returned<'a>(context: &'a WorkloadContext<'_>) -> impl Iterator<Item = &'a MemberName> {
+    context
+        .observations
+        .into_iter()
+        .flat_map(WorkloadObservations::returned)
+        .filter(|name| !context.placed.contains_key(*name))
 }
 
 fn may_receive(context: &WorkloadContext<'_>, name: &MemberName) -> bool {

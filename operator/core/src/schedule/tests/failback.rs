@@ -130,6 +130,79 @@ fn a_source_that_is_scaled_up_takes_all_replicas_unless_its_owner_wants_no_failb
     );
 }
 
+/// A release without volumes whose source is `source`. `companion` keeps it from surging.
+fn put_release(federation: &mut Federation, source: &str, replicas: u32, companion: (&str, &str)) {
+    let (version, kind) = companion;
+    let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": replicas}});
+    let other = json!({"apiVersion": version, "kind": kind, "metadata": {"name": "other"}});
+    for name in ["acme-1", "beta-1"] {
+        federation.change(name, |row| {
+            row.level = Level::NEWEST;
+            grants(row)[0].kinds.insert(GroupKind::of(&other));
+        });
+    }
+    let rules = PlacementRules {
+        prefer: vec![labelled("hanse.dev/member", source)],
+        ..PlacementRules::new(Mode::Divided)
+    };
+    federation.put_objects(vec![web, other], rules);
+    federation.respecify(WEB, |spec| {
+        spec.source = serde_json::from_value(json!({"member": source})).unwrap();
+        spec.failover.standby = 1;
+    });
+}
+
+const COMPANIONS: [(&str, &str); 3] = [
+    ("secrets.example.com/v1", "EncryptedSecret"),
+    ("apps/v1", "StatefulSet"),
+    ("apps/v1", "DaemonSet"),
+];
+
+impl Hosts {
+    fn of_release(companion: (&str, &str)) -> Self {
+        let mut federation = Federation::of(&["acme-1", "beta-1"]);
+        put_release(&mut federation, "acme-1", 1, companion);
+        let mut hosts = Self {
+            federation,
+            slow: BTreeSet::new(),
+        };
+        assert_eq!(hosts.settled_at(0), ["acme-1"]);
+        hosts
+    }
+
+    /// The hosts once the plans from `second` on have ended.
+    fn settled_at(&mut self, second: u64) -> Vec<String> {
+        for later in 0..4 {
+            self.at(second + later);
+        }
+        assert_eq!(self.at(second + 4), "");
+        self.federation.shares().into_keys().collect()
+    }
+}
+
+#[test]
+fn a_release_that_may_not_surge_returns_to_its_source_too() {
+    for companion in COMPANIONS {
+        let mut hosts = Hosts::of_release(companion);
+        assert_eq!(hosts.lose("acme-1").settled_at(10), ["beta-1"]);
+        assert_eq!(hosts.heal("acme-1").settled_at(100), ["beta-1"]);
+        assert_eq!(hosts.settled_at(700), ["acme-1"], "{companion:?}");
+    }
+}
+
+#[test]
+fn a_new_source_takes_all_replicas_after_the_wait_or_when_it_is_scaled_up() {
+    for companion in COMPANIONS {
+        let mut hosts = Hosts::of_release(companion);
+        put_release(&mut hosts.federation, "beta-1", 1, companion);
+        assert_eq!(hosts.settled_at(100), ["acme-1"]);
+        assert_eq!(hosts.settled_at(700), ["beta-1"], "{companion:?}");
+
+        put_release(&mut hosts.federation, "acme-1", 2, companion);
+        assert_eq!(hosts.settled_at(800), ["acme-1"], "{companion:?}");
+    }
+}
+
 #[test]
 fn what_left_a_drained_member_moves_back_once_it_is_uncordoned() {
     let mut hosts = Hosts::six_on_three();

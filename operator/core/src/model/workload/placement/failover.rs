@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    id::MemberName,
     json::Json,
     workload::{FencedBy, Manifest, Mode, WorkloadSpec, is_default},
 };
@@ -139,9 +140,22 @@ impl WorkloadSpec {
     /// that may not surge has no automatic failback.
     #[must_use]
     pub fn failback_after(&self) -> Option<Duration> {
+        self.written_failback_after().filter(|_| self.may_surge())
+    }
+
+    /// The same for a failback to `member`. A source runs all objects anyway, so a surge there
+    /// starts no second instance of any kind.
+    pub(crate) fn failback_to(&self, member: &MemberName) -> Option<Duration> {
+        if self.has_source_in(member) && self.allows_surge() {
+            self.written_failback_after()
+        } else {
+            self.failback_after()
+        }
+    }
+
+    fn written_failback_after(&self) -> Option<Duration> {
         let named = self.failover.failback_after_seconds;
-        let after = named.map_or(Some(FAILBACK_AFTER), unless_never);
-        after.filter(|_| self.may_surge())
+        named.map_or(Some(FAILBACK_AFTER), unless_never)
     }
 
     /// Whether it has or mounts a `PersistentVolumeClaim`.

@@ -9,10 +9,14 @@ impl WorkloadSpec {
     /// ([`tasks`](Self::tasks)). The pods of a custom kind are unknown.
     #[must_use]
     pub fn may_surge(&self) -> bool {
+        self.allows_surge() && self.is_harmless_twice()
+    }
+
+    /// Whether its settings allow a surge, whatever its objects are.
+    pub(super) fn allows_surge(&self) -> bool {
         self.placement.mode == Mode::Divided
             && self.failover.surge == SurgeWhen::MemberSilent
             && !self.suspend
-            && self.is_harmless_twice()
     }
 
     fn is_harmless_twice(&self) -> bool {
