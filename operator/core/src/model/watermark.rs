@@ -177,6 +177,12 @@ impl Watermark {
                 .eq(other.objects.iter().map(births))
     }
 
+    /// Whether it has a mark for the kind and the name of `object`.
+    #[must_use]
+    pub fn has(&self, object: &Value) -> bool {
+        self.objects.contains_key(&title(object))
+    }
+
     /// Whether a live object has replaced the captured object of its name, or is an earlier state
     /// of that object.
     #[must_use]

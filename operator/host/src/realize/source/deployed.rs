@@ -34,7 +34,7 @@ pub(super) struct Deployed {
     pub(super) is_shared: bool,
     /// For a Secret that a controller makes: the object that owns it, with that object's
     /// `apiVersion`.
-    maker: Option<(ObjectId, String)>,
+    pub(super) maker: Option<(ObjectId, String)>,
 }
 
 pub(super) fn version_of(manifest: &Manifest) -> String {

@@ -2,7 +2,7 @@
 //!
 //! An object that exists is written only if it has replaced the captured object or is older than
 //! the captured object. So a restore undoes no upgrade. A Secret with other values also counts as
-//! replaced if there is no watermark, or if an earlier restore has overwritten these values.
+//! replaced if no watermark has it, or if an earlier restore has overwritten these values.
 
 use hanse_core::{
     command::Command,
@@ -173,13 +173,60 @@ fn may_overwrite(
     found: &DynamicObject,
 ) -> bool {
     let of_workload = found.labels().get(names::WORKLOAD_LABEL);
-    // Without a watermark, only the values of a Secret show that a new install has replaced it.
-    let is_replaced_secret = has_other_values(deployed, found)
-        && (restore.watermark.is_none() || has_discarded_values(&json!(found)));
+    // Without its mark, only the values of a Secret show that a new install has replaced it.
+    let watermark = restore.watermark.as_ref();
+    let is_marked = watermark.is_some_and(|watermark| watermark.has(&deployed.object));
+    let is_replaced_secret =
+        has_other_values(deployed, found) && (!is_marked || has_discarded_values(&json!(found)));
     let is_outdated = is_replaced_secret || restore.replaces(&deployed.id.kind, found);
     is_outdated
         && deployed.id.kind != CLAIM
         && !deployed.is_shared
         && !found.annotations().contains_key(SHARED_ANNOTATION)
         && of_workload.is_none_or(|label| *label == key.id())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn login(created: &str, password: &str) -> Value {
+        let metadata =
+            json!({"name": "login", "creationTimestamp": created, "resourceVersion": "7"});
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {"password": password}})
+    }
+
+    #[test]
+    fn a_secret_with_other_values_is_overwritten_unless_the_watermark_proves_an_edit() {
+        let (monday, tuesday) = ("2026-03-02T00:00:00Z", "2026-03-03T00:00:00Z");
+        let deployed = Deployed {
+            id: ObjectId::named("shop", ("", "Secret"), "login"),
+            version: "v1".to_owned(),
+            object: login(monday, "b2xk"),
+            is_shared: false,
+            maker: None,
+        };
+        let overwrites = |marked: Option<&[Value]>, live: Value| {
+            let source: Source = serde_json::from_value(json!({"member": "lubeck"})).unwrap();
+            let restore = Restore {
+                asked: Epoch(1),
+                watermark: marked.map(|objects| Watermark::new(&source, None, objects)),
+                source,
+                objects: Vec::new(),
+            };
+            let (key, found) = (
+                "acme/shop/blog".parse().unwrap(),
+                serde_json::from_value(live).unwrap(),
+            );
+            may_overwrite(&key, &restore, &deployed, &found)
+        };
+        let captured = [login(monday, "b2xk")];
+        assert!(overwrites(Some(&captured), login(tuesday, "bmV3")));
+        assert!(!overwrites(Some(&captured), login(monday, "bmV3")));
+        assert!(overwrites(None, login(tuesday, "bmV3")));
+        assert!(overwrites(Some(&[]), login(tuesday, "bmV3")));
+        assert!(!overwrites(Some(&[]), login(tuesday, "b2xk")));
+    }
 }

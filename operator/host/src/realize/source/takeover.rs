@@ -177,9 +177,12 @@ impl Sources<'_> {
             workload: key.clone(),
             request,
         };
-        if ledger
-            .slice()
-            .is_some_and(|slice| slice.federation.level >= Level::KEPT_COPIES)
+        // A round that comes before the slice has the confirmation has no object left, and must not
+        // replace the first round's watermark.
+        if !handover.objects.is_empty()
+            && ledger
+                .slice()
+                .is_some_and(|slice| slice.federation.level >= Level::KEPT_COPIES)
         {
             let watermark = self
                 .watermark_of(&handover.source, &handover.objects)
