@@ -98,6 +98,14 @@ async fn a_promotion_during_a_handover_succeeds_without_a_loss() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn a_new_install_just_after_a_takeover_does_not_cost_the_password() -> Result<()> {
+    let report = Box::pin(data::admin::cases::new_install_after_a_takeover()).await?;
+    assert_eq!(report.failures, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
 async fn a_rollback_after_a_restore_does_not_cost_the_password() -> Result<()> {
     let report = Box::pin(data::admin::cases::rollback_to_a_new_install()).await?;
     assert_eq!(report.failures, [""; 0]);

@@ -204,6 +204,28 @@ pub async fn promotion_after_a_new_install() -> Result<Report> {
     admin.end().await
 }
 
+/// A new install replaces the password in a new source, before that source's first capture. The
+/// commands in the status have to bring the password of the data back.
+pub async fn new_install_after_a_takeover() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    let unfenced = Shape {
+        is_fenced: false,
+        ..OWN
+    };
+    for (name, shape) in [("fenced", OWN), ("unfenced", unfenced)] {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
+    let round = admin.work(async |release, fleet| {
+        release.take_turn(fleet, &[Step::Install]).await?;
+        release.write(fleet).await?;
+        release.take_over(fleet).await?;
+        release.reinstall(fleet).await?;
+        release.judge(fleet).await
+    });
+    Box::pin(round).await?;
+    admin.end().await
+}
+
 /// A second `promote` arrives in the middle of a handover to the same member. Both commands have to
 /// succeed, and no write may be lost.
 pub async fn promotion_during_a_handover() -> Result<Report> {
