@@ -1,10 +1,17 @@
 //! A pinned `Single` needs no lease, and fails over only when a person declares its host off.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, pin::pin};
 
-use anyhow::{Result, ensure};
-use hanse_e2e::{Fleet, MemberPlan, Workload, dns::NameServer, yaml};
+use anyhow::{Context as _, Result, ensure};
+use futures::{TryStreamExt as _, future::ok};
+use hanse_crds::{FederatedWorkload, FederatedWorkloadStatus, names::ROLLOUT_ANNOTATION};
+use hanse_e2e::{Fleet, MemberPlan, SOON, Workload, dns::NameServer, yaml};
+use kube::{
+    Api, ResourceExt as _,
+    api::{Patch, PatchParams, WatchEvent, WatchParams},
+};
 use serde_json::json;
+use tokio::time::timeout;
 
 const HOME: &str = "lubeck";
 const HOST: &str = "riga";
@@ -75,6 +82,46 @@ async fn a_pinned_single_keeps_its_name_in_a_partition_and_fails_over_by_hand() 
         .await_shares("the pinned workload fails over", &TILL, &[("bergen", 1)])
         .await?;
     fleet.end().await
+}
+
+/// The plugin reads the status as soon as its request is answered. In an older status,
+/// `federate --restore` would take a restore for done that has not begun.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn the_status_shows_a_request_before_the_request_is_answered() -> Result<()> {
+    let host = MemberPlan::new(HOST).owner("amber").label("keeps", "yes");
+    let fleet = Fleet::federated("answers", [MemberPlan::new(HOME).owner("amber"), host]).await?;
+    start(&fleet).await?;
+    for request in ["pin", "unpin", "pin", "unpin", "unpin"] {
+        let status = timeout(SOON, status_at_answer(&fleet, request)).await??;
+        let is_pinned = status.failover.is_some_and(|failover| failover.pinned);
+        ensure!(
+            is_pinned == (request == "pin"),
+            "'{request}' is answered with an older status"
+        );
+    }
+    fleet.end().await
+}
+
+/// Sends a request, and returns the status of the first version that lacks the annotation.
+async fn status_at_answer(fleet: &Fleet, request: &str) -> Result<FederatedWorkloadStatus> {
+    let api = Api::<FederatedWorkload>::namespaced(fleet.client(HOME)?, SCALES.namespace);
+    let annotations = json!({ROLLOUT_ANNOTATION: json!(request).to_string()});
+    let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
+    let asked = api
+        .patch(SCALES.name, &PatchParams::default(), &patch)
+        .await?;
+    let only_scales = WatchParams::default().fields("metadata.name=scales");
+    let since = asked.resource_version().unwrap_or_default();
+    let events = api.watch(&only_scales, &since).await?;
+    let mut answered = pin!(events.try_filter_map(|event| {
+        let WatchEvent::Modified(object) = event else {
+            return ok(None);
+        };
+        let is_answered = !object.annotations().contains_key(ROLLOUT_ANNOTATION);
+        ok(object.status.filter(|_| is_answered))
+    }));
+    answered.try_next().await?.context("the watch has ended")
 }
 
 async fn start(fleet: &Fleet) -> Result<()> {

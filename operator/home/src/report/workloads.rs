@@ -56,6 +56,7 @@ impl Workloads<'_> {
         tokio::select! {
             () = self.follow_slice(&due) => {}
             () = self.follow_quorum(&due) => {}
+            () = self.follow_requests(&due) => {}
             () = follow(&self.problems.workloads, &due) => {}
             () = follow(&self.problems.accepted, &due) => {}
             () = follow(&self.problems.divergences, &due) => {}
@@ -99,6 +100,25 @@ impl Workloads<'_> {
                 return;
             }
         }
+    }
+
+    /// Marks each workload with a request whose answer waits for the status.
+    async fn follow_requests(&self, due: &WorkQueue<ObjectKey>) {
+        let mut unreported = self.uplink.unreported().subscribe();
+        loop {
+            due.mark_all(unreported.borrow_and_update().keys().map(object_key));
+            if unreported.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Lets the request about `key` be answered, if a status of the ledger's entry `index` shows it.
+    fn note_reported(&self, key: &WorkloadKey, index: u64) {
+        self.uplink.unreported().send_if_modified(|all| {
+            let is_shown = all.get(key).is_some_and(|request| *request <= index);
+            is_shown && all.remove(key).is_some()
+        });
     }
 
     async fn write_due(&self, due: &WorkQueue<ObjectKey>) {
@@ -181,12 +201,14 @@ impl Workloads<'_> {
             object.metadata.generation,
             &self.cluster.clock.now(),
         );
-        if object.status.as_ref() == Some(&after) {
-            return Ok(false);
+        let has_changed = object.status.as_ref() != Some(&after);
+        if has_changed {
+            let client = self.cluster.client.clone();
+            let api: Api<FederatedWorkload> = Api::namespaced(client, &name.0);
+            write(&api, &*object, &after).await?;
         }
-        let client = self.cluster.client.clone();
-        let api: Api<FederatedWorkload> = Api::namespaced(client, &name.0);
-        write(&api, &*object, &after).await.map(|()| true)
+        self.note_reported(&key, slice.federation.index);
+        Ok(has_changed)
     }
 
     fn key(&self, (namespace, name): &ObjectKey) -> Option<WorkloadKey> {

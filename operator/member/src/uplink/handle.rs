@@ -1,6 +1,6 @@
 //! The handle through which the rest of the operator uses the uplink.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use hanse_core::{
     active::Role,
@@ -133,6 +133,7 @@ pub(super) struct Own {
     /// Ends the open stream.
     pub(super) doubt: Notify,
     pub(super) permits: Permits,
+    pub(super) unreported: watch::Sender<BTreeMap<WorkloadKey, u64>>,
 }
 
 /// A command that waits to be sent.
@@ -307,6 +308,13 @@ impl Uplink {
     #[doc(hidden)]
     pub fn permits(&self) -> &Permits {
         &self.own.permits
+    }
+
+    /// The workloads whose status has yet to show an accepted request, each with the index of that
+    /// request in the ledger.
+    #[doc(hidden)]
+    pub fn unreported(&self) -> &watch::Sender<BTreeMap<WorkloadKey, u64>> {
+        &self.own.unreported
     }
 
     /// The rest of this member's lease.

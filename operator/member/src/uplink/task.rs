@@ -52,6 +52,7 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         .fold(Instant::now(), Instant::min);
     let (uplink, ends) = Uplink::new(Own {
         permits: Permits::new(started),
+        unreported: watch::Sender::default(),
         membership: settings.membership.clone(),
         peers: settings.peers.clone(),
         local: settings.local.clone(),

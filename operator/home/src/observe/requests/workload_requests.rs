@@ -2,13 +2,17 @@
 //! and `hanse.dev/rollout`.
 //!
 //! An annotation is no part of the specification, so it works in every cluster of the owner and
-//! under `GitOps`. It is removed when the ledger has the decision, and replaced by the reason if
-//! the decision is rejected.
+//! under `GitOps`. It is removed when the ledger has the decision and the status shows that
+//! decision. It is replaced by the reason if the decision is rejected.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    command::Command, data::DataDecision, id::WorkloadKey, slice::OwnedWorkload, state::Outcome,
+    command::Command,
+    data::DataDecision,
+    id::WorkloadKey,
+    slice::{OwnedWorkload, Slice},
+    state::Outcome,
 };
 use hanse_crds::{FederatedWorkload, names};
 use hanse_operator_member::{
@@ -25,6 +29,9 @@ use super::annotations::{Handler, Request, Verdict};
 
 /// A request that no leader answers in this time is not kept for later.
 const DECIDED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The longest wait for the status after a decision: twice the longest pause of its writer.
+const REPORTED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) struct WorkloadRequests<'a> {
     pub(super) cluster: &'a Cluster,
@@ -53,10 +60,11 @@ async fn propose(
     (namespace, name): ObjectKey,
     request: &Request,
 ) -> Result<(), String> {
-    let workload: WorkloadKey = format!("{}/{namespace}/{name}", cluster.owner)
+    let key: WorkloadKey = format!("{}/{namespace}/{name}", cluster.owner)
         .parse()
         .map_err(|error| format!("{error}"))?;
     let unreadable = |error| format!("it is no request of `kubectl hanse`: {error}");
+    let workload = key.clone();
     let command = if request.annotation == names::ROLLOUT_ANNOTATION {
         let request = serde_json::from_str(&request.text).map_err(unreadable)?;
         Command::Steer { workload, request }
@@ -65,13 +73,36 @@ async fn propose(
         data_command(uplink, workload, decision)?
     };
     match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
-        Ok(Ok(Outcome::Accepted { .. })) => Ok(()),
+        Ok(Ok(Outcome::Accepted { index })) => {
+            // The decision stands even if its status is late.
+            _ = timeout(REPORTED_WITHIN, await_status(uplink, &key, index)).await;
+            uplink
+                .unreported()
+                .send_if_modified(|all| all.remove(&key).is_some());
+            Ok(())
+        }
         Ok(Ok(Outcome::Rejected { rejection })) => Err(rejection.to_string()),
         Ok(Err(_)) | Err(_) => Err(
             "no leader has answered: see the workload's status once the federation has a quorum"
                 .to_owned(),
         ),
     }
+}
+
+/// Waits until the status of `key` is at least as new as the ledger's entry `index`. A client reads
+/// the status after the answer, and would take an older status for the result of its request.
+async fn await_status(uplink: &Uplink, key: &WorkloadKey, index: u64) {
+    let has_entry = |slice: &Option<Arc<Slice>>| {
+        slice
+            .as_ref()
+            .is_some_and(|slice| slice.federation.index >= index)
+    };
+    _ = uplink.slice().wait_for(has_entry).await;
+    let mut unreported = uplink.unreported().subscribe();
+    uplink
+        .unreported()
+        .send_modify(|all| _ = all.insert(key.clone(), index));
+    _ = unreported.wait_for(|all| !all.contains_key(key)).await;
 }
 
 fn data_command(
