@@ -30,7 +30,8 @@ use super::annotations::{Handler, Request, Verdict};
 /// A request that no leader answers in this time is not kept for later.
 const DECIDED_WITHIN: Duration = Duration::from_secs(20);
 
-/// The longest wait for the status after a decision: twice the longest pause of its writer.
+/// The longest wait for the status after a decision. Behind a long backlog of workloads to apply,
+/// the status can take longer.
 const REPORTED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) struct WorkloadRequests<'a> {
