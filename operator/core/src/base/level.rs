@@ -182,6 +182,10 @@ impl Level {
     /// `StatefulSet` has kept after scaling down.
     pub const KEPT_COPIES: Self = Self(6);
 
+    /// Gateways make promises to fences, and the ledger keeps a lost host that runs on them.
+    #[doc(hidden)]
+    pub const PROMISING_GATEWAYS: Self = Self(6);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(6);
 

@@ -20,6 +20,7 @@ use crate::{
     command::{Attributes, Failure, SignedCommand},
     data::{Orders, Role},
     domain::FailureDomain,
+    failsafe::relay::{LocalFence, RelayOrders},
     gateway::{Export, Gateway, Peers, Tenant},
     governance::Pending,
     id::{
@@ -254,6 +255,21 @@ impl AssignedPlacement {
             .filter(|_| !self.prepared)?
             .tenure;
         Some((self.epoch.max(tenure.epoch), &tenure.offered))
+    }
+
+    /// The gateway's orders about the workload's `fences` in this member; `None` unless this is a
+    /// primary or a follower with fences.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn relay_orders(&self, fences: Vec<LocalFence>) -> Option<RelayOrders> {
+        self.orders.tenure.as_ref().filter(|it| it.has_fences)?;
+        match (self.terms(), self.role?) {
+            (Some((epoch, terms)), _) => {
+                RelayOrders::new(epoch, Some(terms.successors.clone()?), fences)
+            }
+            (None, Role::Follower { .. }) => RelayOrders::new(self.epoch, None, fences),
+            (None, _) => None,
+        }
     }
 }
 

@@ -442,7 +442,7 @@ pub enum Command {
         leases: BTreeSet<(MemberName, Epoch)>,
     },
     /// The leader: the lost hosts of these workloads have had their patience, or also the time to
-    /// stop.
+    /// stop; or their fences have begun or ceased to run on promises.
     Lapse {
         /// Workloads, each with the entry that ended the lease of its host.
         tenures: BTreeSet<(WorkloadKey, Epoch, Lapse)>,
@@ -530,6 +530,9 @@ impl Command {
                 request: Steering::Pin | Steering::Unpin | Steering::DeclareOff { .. },
                 ..
             } => (Lane::Member, Level::TENURES),
+            Self::Lapse { tenures } if tenures.iter().any(|row| row.2 > Lapse::Off) => {
+                (Lane::Leader, Level::PROMISING_GATEWAYS)
+            }
             Self::Lapse { .. } => (Lane::Leader, Level::TENURES),
             Self::ConfirmFences { .. } => (Lane::Member, Level::WHOLE_RELEASES),
             Self::EraseCopy { .. } => (Lane::Member, Level::FORMER_COPIES),

@@ -9,12 +9,17 @@
 //! The fence needs neither the API server nor the kubelet. It also works when all operators of the
 //! member are gone, because a pass expires unless it is renewed. A pass counts from the fence's
 //! request, on the clock of the pod's node. An [`Extension`] adds the time for which the workload
-//! may run beyond the lease.
+//! may run beyond the lease. While no operator renews that time, the member's gateways give
+//! extensions for the promises that they gather ([`crate::failsafe`]).
+
+mod gateways;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::gateways::{Gateways, SignedGateways};
 use crate::id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey};
 
 /// The prefix of the signed bytes, so that no other signature of a member is valid as a pass.
@@ -153,6 +158,9 @@ pub struct Fence {
     epoch: Epoch,
     /// The end of that extension; `None` if the workload has moved.
     extended: Option<Duration>,
+    /// The end of the gateways' extensions for that epoch.
+    promised: Duration,
+    gateways: Option<Gateways>,
 }
 
 impl Fence {
@@ -165,6 +173,8 @@ impl Fence {
             had_pass: false,
             epoch: Epoch(0),
             extended: Some(Duration::ZERO),
+            promised: Duration::ZERO,
+            gateways: None,
         }
     }
 
@@ -183,8 +193,42 @@ impl Fence {
             .map(|left| asked.saturating_add(Duration::from_millis(left)));
         if extension.epoch > self.epoch || extension.epoch == self.epoch && until.is_none() {
             (self.epoch, self.extended) = (extension.epoch, until);
+            self.promised = Duration::ZERO;
         } else if extension.epoch == self.epoch && self.extended.is_some() {
             self.extended = self.extended.max(until);
+        }
+    }
+
+    /// Records where the member's gateways are. The second operator names no pods.
+    #[doc(hidden)]
+    pub fn learn(&mut self, mut gateways: Gateways) {
+        if let Some(known) = self.gateways.take().filter(|_| gateways.pods.is_empty()) {
+            gateways.pods = known.pods;
+        }
+        self.gateways = Some(gateways);
+    }
+
+    /// The gateways, while the operators' permit runs out and the pod could still go on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gateways_to_ask(&self, now: Duration) -> Option<&Gateways> {
+        let left = self.ends.max(self.extended?).saturating_sub(now);
+        let could_go_on = self.had_pass && (now < self.ends() || self.is_in_doubt(now));
+        let gateways = self.gateways.as_ref();
+        gateways.filter(|gateways| could_go_on && left < gateways.ask_below)
+    }
+
+    /// Records a gateway's answer to the `question` that was sent at `asked`. It counts only for the
+    /// present terms, because other terms have other successors.
+    #[doc(hidden)]
+    pub fn prolong(&mut self, asked: Duration, question: &Question, answer: &Extension) {
+        let gateways = self.gateways.as_ref();
+        if gateways.is_some_and(|gateways| answer.answers(&gateways.key, question))
+            && answer.epoch == self.epoch
+            && self.extended.is_some()
+        {
+            let left = Duration::from_millis(answer.left_ms.unwrap_or(0));
+            self.promised = self.promised.max(asked.saturating_add(left));
         }
     }
 
@@ -213,7 +257,8 @@ impl Fence {
     /// Until when the processes may run.
     #[must_use]
     pub fn ends(&self) -> Duration {
-        self.ends.max(self.extended.unwrap_or_default())
+        let extended = self.extended.unwrap_or_default();
+        self.ends.max(extended).max(self.promised)
     }
 
     /// The action that is due at `now`.
@@ -284,6 +329,45 @@ mod tests {
             (false, Duty::Kill)
         );
         assert!(!extension(8, None).answers(&key.public(), &question("acme/shop/web", "a2")));
+    }
+
+    #[test]
+    fn a_gateway_prolongs_only_the_present_terms_and_only_with_a_fresh_answer() {
+        let seconds = Duration::from_secs;
+        let [member, gateway] = [1, 2].map(|seed| PrivateKey::from_seed(&[seed; 32]));
+        let (asked, earlier) = (
+            question("acme/shop/db", "a2"),
+            question("acme/shop/db", "a1"),
+        );
+        let answer =
+            |key, question, epoch| Extension::sign(key, question, Epoch(epoch), Some(seconds(5)));
+        let mut fence = Fence::new(seconds(30), seconds(0));
+        fence.heard(seconds(0), seconds(5));
+        fence.extend(seconds(0), &answer(&member, &earlier, 7));
+        fence.learn(Gateways {
+            key: gateway.public(),
+            pods: Vec::new(),
+            name: String::new(),
+            ask_below: seconds(3),
+        });
+        let asks = [1, 3, 64, 65].map(|at| fence.gateways_to_ask(seconds(at)).is_some());
+        assert_eq!(asks, [false, true, true, false]);
+        for wrong in [
+            answer(&member, &asked, 7),
+            answer(&gateway, &earlier, 7),
+            answer(&gateway, &asked, 6),
+        ] {
+            fence.prolong(seconds(20), &asked, &wrong);
+        }
+        assert_eq!(fence.ends(), seconds(5));
+        fence.prolong(seconds(20), &asked, &answer(&gateway, &asked, 7));
+        assert_eq!(fence.ends(), seconds(25));
+        fence.extend(
+            seconds(21),
+            &Extension::sign(&member, &asked, Epoch(7), None),
+        );
+        fence.prolong(seconds(21), &asked, &answer(&gateway, &asked, 7));
+        assert_eq!(fence.duty(seconds(21)), Duty::Kill);
     }
 
     #[test]

@@ -37,11 +37,14 @@ use crate::{
     timings::Timings,
 };
 
+mod deferral;
 mod own;
 mod patience;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use deferral::deferrals_due;
 pub use own::OwnLease;
 
 /// The largest difference in rate between two members' clocks that the guarantee for `Single`

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
+    /// The primary's fences run on the promises of this follower and of all other successors. A
+    /// ready follower reports this too.
+    HearsFences = -3,
     /// The workload has another namespace in this host, and the name reaches its pods. A ready host
     /// reports this too.
     RenamedNamespace = -2,

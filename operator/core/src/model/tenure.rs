@@ -96,6 +96,10 @@ pub enum Lapse {
     Stop,
     /// The workload's owner has declared it off.
     Off,
+    /// Only in a command: its fences run on promises, so no time ends the wait.
+    Deferred,
+    /// Only in a command: its fences no longer run on promises.
+    Resumed,
 }
 
 /// The ledger's record of the present or last host of a `Single`.
@@ -125,6 +129,14 @@ pub struct Tenure {
     /// `None` while the host holds its lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lapse: Option<Lapse>,
+    /// Whether the fences of the lost host run on the promises of its successors.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_deferred: bool,
+    /// When those promises were found to have ended, in milliseconds since 1970.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed_ms: Option<u64>,
 }
 
 impl Tenure {
@@ -139,6 +151,8 @@ impl Tenure {
             is_pinned: false,
             is_pending: false,
             lapse: None,
+            is_deferred: false,
+            resumed_ms: None,
         }
     }
 
@@ -159,4 +173,19 @@ pub struct TenureOrders {
     pub grace: Option<u32>,
     /// Whether its pods have fences.
     pub has_fences: bool,
+}
+
+impl TenureOrders {
+    /// Whether the fences of a lost host have frozen its pods, so that the next copy of its volumes
+    /// has all writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_host_frozen(&self) -> bool {
+        let tenure = &self.tenure;
+        let is_over = match tenure.binding.patience {
+            Patience::Seconds(0) => tenure.resumed_ms.is_some(),
+            Patience::Seconds(_) | Patience::Unlimited => tenure.lapse.is_some(),
+        };
+        self.has_fences && is_over && !tenure.is_deferred
+    }
 }

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hanse_core::{
     command::{Command, Lane, PlacementChange, SignedCommand},
     id::{Epoch, FederationId, MemberName, NodeId},
-    lease::Lessor,
+    lease::{Lessor, deferrals_due},
     level::Level,
     schedule::{Observer, ObserverInput, Planner, Proposed, SoftState},
     slice::Slice,
@@ -163,9 +163,21 @@ impl<'a> Term<'a> {
                 .lock()
                 .lost(member, heard.unwrap_or(now), now);
         }
+        self.defer(due.iter().map(|(member, _)| member.clone()).collect())
+            .await?;
         self.propose(Command::ExpireLeases { leases: due })
             .await
             .map(drop)
+    }
+
+    /// Keeps those of `hosts` whose fences run on promises, and gives the other hosts up again.
+    async fn defer(&mut self, hosts: Vec<MemberName>) -> Result<(), ProposeError> {
+        let (state, standing) = (self.leader.ledger().state(), self.leader.state.standing());
+        let tenures = deferrals_due(&state, &standing.reports, hosts.iter());
+        if tenures.is_empty() {
+            return Ok(());
+        }
+        self.propose(Command::Lapse { tenures }).await.map(drop)
     }
 
     fn note_away(&mut self, member: &MemberName) {
@@ -196,6 +208,14 @@ impl<'a> Term<'a> {
 
     async fn fence(&mut self) -> Result<(), ProposeError> {
         let now = self.leader.state.now();
+        // Early in a term, the followers have not yet reported the fences that they hear.
+        if !self.leader.state.lessor(|lessor| lessor.is_early(now)) {
+            let lost = self
+                .leader
+                .state
+                .lessor(|lessor| lessor.lost().cloned().collect());
+            self.defer(lost).await?;
+        }
         let leases = self
             .leader
             .state

@@ -69,7 +69,7 @@ impl State {
         if !self.holds_lease(&tenure.host) {
             return Some(tenure);
         }
-        tenure.lapse = None;
+        (tenure.lapse, tenure.is_deferred, tenure.resumed_ms) = (None, false, None);
         if placed.is_some() && self.knows_tenures(&tenure.host) {
             let wanted = self.wanted_terms(key, row, tenure.is_pinned);
             if wanted != tenure.offered {
@@ -157,6 +157,10 @@ impl State {
     /// Each row names the epoch at which its host was lost.
     pub(crate) fn lapse(&mut self, index: u64, rows: &BTreeSet<(WorkloadKey, Epoch, Lapse)>) {
         for (key, lost, lapse) in rows {
+            if matches!(lapse, Lapse::Deferred | Lapse::Resumed) {
+                self.defer(index, key, *lost, *lapse == Lapse::Deferred);
+                continue;
+            }
             let is_timed = self
                 .tenure(key)
                 .is_some_and(|tenure| tenure.binding.patience.limit().is_some());
@@ -164,6 +168,39 @@ impl State {
                 self.advance_lapse(index, key, *lapse);
             }
         }
+    }
+
+    /// The leader defers a failover just before it ends the host's `lease`, so that the gateways
+    /// and the synchronous set of a host without patience never see that host as gone.
+    fn defer(&mut self, index: u64, key: &WorkloadKey, lease: Epoch, is_deferred: bool) {
+        let host = self.tenure(key).and_then(|it| self.members.get(&it.host));
+        let is_current = host.is_some_and(|row| row.lease.epoch() == lease);
+        if !is_current || is_deferred && !self.may_defer(key) {
+            return;
+        }
+        let now_ms = self.time_ms;
+        if let Some(tenure) = self.tenure_mut(key)
+            && tenure.is_deferred != is_deferred
+        {
+            tenure.is_deferred = is_deferred;
+            tenure.resumed_ms = (!is_deferred).then_some(now_ms);
+        }
+        if self.loss_of_host(key).is_some() {
+            self.follow_workload(index, key);
+        }
+    }
+
+    /// Whether promises could keep the host: it still has its placement, and nobody has given it up.
+    pub(crate) fn may_defer(&self, key: &WorkloadKey) -> bool {
+        let is_placed = |tenure: &Tenure| self.placements.get(key, &tenure.host).is_some();
+        self.tenure(key).is_some_and(is_placed) && !self.is_host_given_up(key)
+    }
+
+    /// Whether the fences of the lost host run on promises.
+    pub(crate) fn is_deferred(&self, key: &WorkloadKey) -> bool {
+        self.tenure(key).is_some_and(|tenure| tenure.is_deferred)
+            && self.loss_of_host(key).is_some()
+            && self.may_defer(key)
     }
 
     fn advance_lapse(&mut self, index: u64, key: &WorkloadKey, lapse: Lapse) {
@@ -244,6 +281,9 @@ impl State {
 
     /// Whether the wait for the host has come as far as `lapse`, or the host has no patience.
     fn has_lapsed(&self, key: &WorkloadKey, lapse: Lapse) -> bool {
+        if self.is_deferred(key) {
+            return false;
+        }
         self.tenure(key)
             .is_none_or(|tenure| match tenure.binding.patience {
                 Patience::Seconds(0) => true,
@@ -310,6 +350,7 @@ impl State {
         for key in hosted.filter(is_lost).cloned().collect::<Vec<_>>() {
             if let Some(tenure) = self.tenure_mut(&key) {
                 (tenure.offered, tenure.binding) = (Terms::default(), Terms::default());
+                tenure.is_deferred = false;
             }
         }
     }

@@ -71,6 +71,12 @@ impl Lessor {
         );
     }
 
+    /// The members whose leases have ended.
+    #[doc(hidden)]
+    pub fn lost(&self) -> impl Iterator<Item = &MemberName> {
+        self.patient.keys()
+    }
+
     /// Returns the lapses that are due and that the ledger has not recorded yet: a host's patience
     /// has ended, or the host has also had the time to stop.
     pub fn lapses_due(

@@ -308,7 +308,11 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         return unchanged(waits);
     }
     let after_ms = newest.and_then(|(_, copy)| copy.as_of_ms);
-    let lost_ms = context.view.state.source_lost_ms(lineage);
+    let lost_ms = context
+        .view
+        .state
+        .source_lost_ms(lineage)
+        .max(resumed_ms(context));
     let lag = after_ms.map(|it| Duration::from_millis(lost_ms.saturating_sub(it)));
     let is_accepted = context.view.state.field_accepts_loss(context.key);
     if !is_accepted && lag.is_none_or(|lag| lag > rules.max_loss()) {
@@ -343,6 +347,12 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
     (desired, waits)
 }
 
+/// The time until which a lost source has run on promises; 0 if it has not.
+fn resumed_ms(context: &WorkloadContext<'_>) -> u64 {
+    let tenure = context.view.state.tenure(context.key);
+    tenure.and_then(|tenure| tenure.resumed_ms).unwrap_or(0)
+}
+
 /// Why a lost source is not replaced while its mover answers a follower. Without a fence, only its
 /// operators could have stopped the application, and these may be gone. With a fence, the next copy
 /// has all writes.
@@ -364,7 +374,8 @@ fn living_source(context: &WorkloadContext<'_>, lineage: &Lineage) -> Option<Str
         ));
     }
     let patience = state.tenure(key)?.binding.patience.limit()?;
-    let frozen = Duration::from_millis(state.source_lost_ms(lineage)) + patience + CLOCK_MARGIN;
+    let patient_until = Duration::from_millis(state.source_lost_ms(lineage)) + patience;
+    let frozen = patient_until.max(Duration::from_millis(resumed_ms(context))) + CLOCK_MARGIN;
     let lacks_writes = Duration::from_millis(copy.as_of_ms?) < frozen;
     (lacks_writes && copy.keeps_up() && copy.is_current)
         .then(|| format!("{source} is lost: waiting until {follower} has copied its last writes"))

@@ -21,7 +21,11 @@ pub(crate) fn keep_lost_host(context: &WorkloadContext<'_>, selection: Selection
     if !state.is_replaceable(key, host) {
         desired.retain(|member, wanted| member != host || wanted.share.is_some());
     }
-    if let Some(cause) = cause_for_a_person(context, tenure) {
+    if state.is_deferred(key) {
+        waits = Some(Wait::from(format!(
+            "no operator of {host} answers, and the application runs on there while its followers promise not to start"
+        )));
+    } else if let Some(cause) = cause_for_a_person(context, tenure) {
         waits = Some(Wait::from(format!(
             "{host} is lost and may still run it, because {cause}: {}",
             how_to_fail_over(context)

@@ -1,6 +1,7 @@
 //! `spec.data`: the primary moves only to a member that has its data.
 
 mod decisions;
+mod deferrals;
 mod quorum;
 mod tenures;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::{lease::Lessor, rollout::Steering, tenure::Lapse};
 
-fn host() -> MemberName {
+pub(super) fn host() -> MemberName {
     "acme-1".parse().unwrap()
 }
 
@@ -16,14 +16,14 @@ impl Federation {
         self.in_ledger(|state| state.suppose_put(host(), &key(), &spec).unwrap());
     }
 
-    fn request(&mut self, request: Steering) -> bool {
+    pub(super) fn request(&mut self, request: Steering) -> bool {
         self.index += 1;
         self.state.steer(self.index, &key(), request).is_ok()
     }
 
     /// The host has been lost for long enough to stop a workload without patience. Returns the
     /// epoch of the loss.
-    fn lose_host(&mut self) -> Epoch {
+    pub(super) fn lose_host(&mut self) -> Epoch {
         self.copy("acme-2", 1);
         self.in_ledger(|state| state.suppose_expired(&host()));
         let epoch = Epoch(self.index);
@@ -37,7 +37,7 @@ impl Federation {
     }
 
     /// The host after the two plans of a failover.
-    fn planned_host(&mut self) -> String {
+    pub(super) fn planned_host(&mut self) -> String {
         self.step();
         self.step();
         self.state

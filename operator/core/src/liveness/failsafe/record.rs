@@ -1,0 +1,148 @@
+//! The `ConfigMap` in which a successor records its promises to fences. Its API server orders each
+//! promise and each start, so that neither needs a running operator on the other side.
+//!
+//! | key | writer | value |
+//! |---|---|---|
+//! | `follows_ID` | the operator | the host that this member follows; removed before each start |
+//! | `token_ID` | a gateway | a new [`Token`] before each promise |
+//!
+//! Letters use the name of the host as their key, and no such name has an underscore.
+
+use std::collections::BTreeMap;
+
+use crate::id::{MemberName, WorkloadKey};
+
+/// The name of the `ConfigMap` in the operator's namespace.
+pub const RECORD: &str = "hanse-promises";
+
+const FOLLOWS: &str = "follows_";
+const TOKEN: &str = "token_";
+
+/// The end of a token whose workload runs on promises.
+const RUNNING: &str = "+";
+
+/// The key of the host that this member follows for `workload`.
+#[must_use]
+pub fn follows_key(workload: &WorkloadKey) -> String {
+    format!("{FOLLOWS}{}", workload.id())
+}
+
+/// The key of the last token for `workload`.
+#[must_use]
+pub fn token_key(workload: &WorkloadKey) -> String {
+    format!("{TOKEN}{}", workload.id())
+}
+
+/// Whether `key` is a [`follows_key`].
+#[must_use]
+pub fn is_follows_key(key: &str) -> bool {
+    key.starts_with(FOLLOWS)
+}
+
+/// The workload's [id](WorkloadKey::id) in a key; `None` for the key of a letter.
+#[must_use]
+pub fn workload_id(key: &str) -> Option<&str> {
+    key.strip_prefix(FOLLOWS)
+        .or_else(|| key.strip_prefix(TOKEN))
+}
+
+/// A value that differs from each earlier value of its key.
+#[derive(Debug, Clone, Copy)]
+pub struct Token<'a>(pub &'a str);
+
+impl Token<'_> {
+    /// Whether the host's fences had the promises of all successors when the token was written.
+    #[must_use]
+    pub fn is_running(self) -> bool {
+        self.0.ends_with(RUNNING)
+    }
+}
+
+/// A gateway's question to the record of its own member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Petition {
+    /// The gateway of a host asks for a promise.
+    Promise {
+        /// The member that asks.
+        host: MemberName,
+        /// Whether that member still has the earlier promises of all successors.
+        is_running: bool,
+    },
+    /// The fence of a database asks whether this member still only follows.
+    Following,
+    /// The fences of this member's primary have their promises, so its operator need not stop them.
+    Running,
+}
+
+/// The tokens that one write adds to the record. That write must fail if the record has changed
+/// since it was read, and no petition counts as granted before the write has succeeded.
+#[derive(Debug, Default)]
+pub struct Tokens(pub BTreeMap<String, String>);
+
+impl Tokens {
+    /// Returns whether `record` grants the petition, and adds its token. `nonce` is unpredictable.
+    pub fn grant(
+        &mut self,
+        record: &BTreeMap<String, String>,
+        workload: &WorkloadKey,
+        petition: &Petition,
+        nonce: &str,
+    ) -> bool {
+        let followed = record.get(&follows_key(workload));
+        let is_running = match petition {
+            Petition::Following => return followed.is_some(),
+            Petition::Running => true,
+            Petition::Promise { host, is_running } => {
+                if followed.is_none_or(|followed| followed != host.as_str()) {
+                    return false;
+                }
+                *is_running
+            }
+        };
+        let suffix = if is_running { RUNNING } else { "" };
+        self.0
+            .insert(token_key(workload), format!("{nonce}{suffix}"));
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_promise_is_only_for_the_followed_host_and_leaves_a_token() {
+        let (db, other) = (
+            "acme/shop/db".parse().unwrap(),
+            "acme/shop/other".parse().unwrap(),
+        );
+        let record = BTreeMap::from([(follows_key(&db), "a".to_owned())]);
+        let ask = |workload, host: &str, is_running| {
+            let (mut tokens, host) = (Tokens::default(), host.parse().unwrap());
+            let is_granted = tokens.grant(
+                &record,
+                workload,
+                &Petition::Promise { host, is_running },
+                "7",
+            );
+            assert_eq!(is_granted, tokens.0.contains_key(&token_key(workload)));
+            tokens
+                .0
+                .values()
+                .next()
+                .map(|token| Token(token).is_running())
+        };
+        assert_eq!(ask(&db, "a", true), Some(true));
+        assert_eq!(ask(&db, "a", false), Some(false));
+        assert_eq!(ask(&db, "b", true), None);
+        assert_eq!(ask(&other, "a", true), None);
+
+        let mut tokens = Tokens::default();
+        assert!(tokens.grant(&record, &db, &Petition::Following, "7"));
+        assert!(!tokens.grant(&record, &other, &Petition::Following, "7"));
+        assert!(
+            tokens.0.is_empty(),
+            "a following database delays no promotion"
+        );
+    }
+}
