@@ -177,10 +177,13 @@ impl Rounds<'_> {
                 return Ok(Next::After(promised));
             }
             self.tenures.store(key, placement).await?;
+            // This also reads the record, so a new process's first report has the fences it hears.
+            self.stores.allow_promises(slice, key, placement).await?;
             self.stopper.undo(key, placement).await;
             let next = Box::pin(self.realize(slice, key, placement)).await;
             // In the first round, the inventory exists only from this point on.
             self.tenures.store(key, placement).await?;
+            self.stores.allow_promises(slice, key, placement).await?;
             let is_confirmed = self.tenures.confirm(slice, key, placement).await?;
             Ok(if is_confirmed {
                 next
@@ -482,6 +485,7 @@ impl Rounds<'_> {
     fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
         let runs_on = self.stores.inventories.has(key, |known| {
             !self.stores.ledger.permit_left(key, known).is_zero()
+                || self.stopper.is_left_to_fences(key, known)
         });
         if !runs_on {
             self.reporter.stopped(key, placement);

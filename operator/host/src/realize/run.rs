@@ -16,6 +16,7 @@ use hanse_operator_member::{
     uplink::Uplink,
 };
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -117,6 +118,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
             stores,
             sources,
             stops: Mutex::default(),
+            unattached_at: Mutex::new(Instant::now()),
         },
         gates: &Gates {
             stores,
@@ -146,6 +148,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
     // cannot be read.
     tokio::join!(
         stop.run_until_cancelled(rounds.stopper.keep_stopped()),
+        stores.follow_promises(stop).boxed(),
         run_rounds(&rounds, stop).boxed()
     );
 }

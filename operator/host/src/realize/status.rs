@@ -12,7 +12,7 @@ pub(super) mod report;
 use std::sync::Arc;
 
 use hanse_core::{
-    cause::Wait,
+    cause::{Cause, Wait},
     id::{Epoch, WorkloadKey},
     rollout::RevisionReport,
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
@@ -120,6 +120,9 @@ impl Reporter<'_> {
         };
         let mut report = report::build(key, health, outcome, surroundings);
         report.uncaptured = cluster.uncaptured.borrow().get(key).cloned().map(Box::new);
+        if self.stores.hears_fences(key) {
+            report.causes.insert(Cause::HearsFences);
+        }
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
         report.is_failing |= before.is_some_and(|before| report::has_degraded(before, &report));

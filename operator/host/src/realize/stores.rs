@@ -1,5 +1,7 @@
 //! The inputs, caches and state that the jobs of a host share.
 
+mod promises;
+
 use std::collections::BTreeMap;
 
 use hanse_core::{

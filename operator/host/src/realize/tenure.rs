@@ -17,7 +17,7 @@ use hanse_core::{
     workload::running_fences,
 };
 use hanse_operator_member::cluster::CallError;
-use kube::{Api, api::ListParams};
+use kube::api::ListParams;
 use tokio::time::Instant;
 
 use super::{
@@ -46,38 +46,32 @@ impl Tenures<'_> {
         self.stores.inventories.lock().get(key)?.permit.clone()
     }
 
-    /// The time for which a promise to a former host still forbids starting the workload.
+    /// Ends this member's promises before a start. Returns the time for which an earlier promise to
+    /// a former host still forbids that start.
     pub(super) async fn promised_for(
         &self,
         key: &WorkloadKey,
         placement: &AssignedPlacement,
     ) -> Result<Duration, CallError> {
         let own = placement.orders.tenure.as_ref().filter(|orders| {
-            orders.tenure.host == self.stores.cluster.member
-                && !orders.tenure.predecessors.is_empty()
+            let may_have_promised = placement.role.is_some() && !placement.prepared
+                || !orders.tenure.predecessors.is_empty();
+            orders.tenure.host == self.stores.cluster.member && may_have_promised
         });
         let stored = self.permit(key).and_then(|permit| permit.terms);
         let has_started = stored.is_some_and(|(epoch, _)| epoch >= placement.epoch);
-        let Some(orders) = own.filter(|_| !has_started && !is_on(Mutation::KeepPromise)) else {
+        let Some(orders) = own.filter(|_| !has_started) else {
             return Ok(Duration::ZERO);
         };
         let (promised, read_at) = (&self.stores.uplink.permits().promised, Instant::now());
-        promised
-            .read(&Api::namespaced(
-                self.stores.client.clone(),
-                &self.stores.cluster.namespace,
-            ))
-            .await?;
-        let silent_for = orders
-            .tenure
-            .predecessors
-            .iter()
-            .map(|host| promised.silent_for(host, read_at))
-            .min();
-        Ok(
-            stopped_after(PROMISE, orders.grace)
-                .saturating_sub(silent_for.unwrap_or(Duration::MAX)),
-        )
+        promised.close(&self.stores.own_config_maps(), key).await?;
+        let predecessors = orders.tenure.predecessors.iter();
+        let letters = predecessors.map(|host| promised.silent_for(host, read_at));
+        let Some(silent_for) = letters.min().filter(|_| !is_on(Mutation::KeepPromise)) else {
+            return Ok(Duration::ZERO);
+        };
+        let silent_for = silent_for.min(promised.fences_silent_for(key, read_at));
+        Ok(stopped_after(PROMISE, orders.grace).saturating_sub(silent_for))
     }
 
     /// Writes the placement's permit into the inventory, if the workload has objects here.

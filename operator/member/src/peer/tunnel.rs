@@ -106,6 +106,12 @@ impl Identity {
         self.credentials.public()
     }
 
+    /// The private key of [`public`](Self::public), with which the gateway answers fences.
+    #[doc(hidden)]
+    pub fn signing_key(&self) -> PrivateKey {
+        self.credentials.ring().newest().clone()
+    }
+
     /// Opens a connection that `gateway` has accepted. The caller sets the timeout.
     pub async fn call(&self, gateway: &Gateway, request: &Request) -> io::Result<Tunnel> {
         let socket = TcpStream::connect(gateway.address.as_deref().unwrap_or_default()).await?;

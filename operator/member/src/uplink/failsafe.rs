@@ -12,7 +12,7 @@ use std::{
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::{
     data::Role,
-    failsafe::{Letter, PROMISE},
+    failsafe::{Letter, PROMISE, late_below},
     id::{Digest, MemberName, PublicKey},
     level::Level,
     slice::Slice,
@@ -155,9 +155,7 @@ impl Failsafe<'_> {
 
     /// Whether two heartbeats are unanswered. Promises have to arrive before the lease ends.
     fn is_late(&self, slice: &Slice) -> bool {
-        let timings = slice.federation.timings;
-        let tolerated = (timings.heartbeat() * 5 / 2).min(timings.lease() / 2);
-        self.uplink.lease_left() + tolerated < timings.lease()
+        self.uplink.lease_left() < late_below(slice.federation.timings)
             && !self.uplink.standing().borrow().revoked
     }
 

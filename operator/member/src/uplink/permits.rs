@@ -3,6 +3,7 @@
 
 use std::{
     collections::BTreeMap,
+    net::IpAddr,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
@@ -32,6 +33,8 @@ pub struct Permits {
     /// meanwhile.
     pub has_booted: AtomicBool,
     pub fences: Fences,
+    /// The ready gateway pods, which this operator names to fences while it acts.
+    pub gateway_pods: Mutex<Vec<IpAddr>>,
     pub mailbox: Arc<Mailbox>,
     pub lobby: Arc<crate::peer::meeting::Lobby>,
 }
@@ -45,6 +48,7 @@ impl Permits {
             promised: Promised::default(),
             has_booted: AtomicBool::new(false),
             fences: Fences::default(),
+            gateway_pods: Mutex::default(),
             mailbox: Arc::default(),
             lobby: Arc::default(),
         }

@@ -39,8 +39,8 @@ struct Poll {
     addresses: Vec<IpAddr>,
     /// The handover whose last copy is missing.
     handover: Option<Epoch>,
-    /// Whether the result of a job is missing.
-    lacks_result: bool,
+    /// Whether the result of a job, or the last writes of a frozen primary, are missing.
+    needs_copy: bool,
     /// The timeline of the demotion token that would end the wait for a source's stop.
     token: Option<u64>,
 }
@@ -116,7 +116,8 @@ impl Copies<'_> {
                         addresses: watched.trusted_addresses(),
                         handover: watched.awaited_handover(),
                         token: watched.awaited_token(),
-                        lacks_result: watched.take_new_result(),
+                        needs_copy: watched.take_new_result()
+                            | watched.lacks_last_writes(Instant::now()),
                     });
                 }
             }
@@ -182,7 +183,7 @@ impl Copies<'_> {
         if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
             let url = format!("http://{pod}{path}?handover={}", epoch.0);
             self.request(http.post(url)).await;
-        } else if let Some(path) = probe.copy_now.filter(|_| poll.lacks_result) {
+        } else if let Some(path) = probe.copy_now.filter(|_| poll.needs_copy) {
             self.request(http.post(format!("http://{pod}{path}"))).await;
         }
         let metrics = self

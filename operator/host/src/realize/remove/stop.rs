@@ -47,15 +47,17 @@ const STOPS_WITHIN: Duration = Duration::from_secs(3);
 /// server.
 const AT_ONCE: usize = 64;
 
-/// How long a new process whose lease expired long ago may try to attach to a voter before it
-/// closes the hold of a source. That source has run without an operator, so it was not replaced if
-/// a follower reached it.
+/// How long a new process may try to attach to a voter before it stops a workload that has run
+/// without operators. No pinned workload was replaced meanwhile unless a person asked for that, and
+/// no source whose mover a follower reached.
 const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Stopper<'a> {
     pub(crate) stores: &'a Stores<'a>,
     pub(in crate::realize) sources: &'a Sources<'a>,
     pub(crate) stops: Mutex<BTreeMap<WorkloadKey, Stopped>>,
+    /// The last time at which this process had no slice yet.
+    pub(crate) unattached_at: Mutex<Instant>,
 }
 
 /// A workload whose permit has ended.
@@ -80,6 +82,9 @@ impl Stopper<'_> {
                 failed.clear();
                 self.lease_ends().await;
                 continue;
+            }
+            if self.stores.ledger.slice().is_none() {
+                *self.unattached_at.lock() = Instant::now();
             }
             let (due, next_look) = self.due(began);
             let running = self.running(&due, &stopped);
@@ -119,9 +124,12 @@ impl Stopper<'_> {
             if !left.is_zero() {
                 wait = wait.min(left);
             } else if !self.may_attach_first(key, inventory, began) {
-                stops
+                let stopped = stops
                     .entry(key.clone())
                     .or_insert_with(|| self.record(key, inventory));
+                if self.is_left_to_fences(key, inventory) {
+                    stopped.since = Instant::now();
+                }
                 due.push(key.clone());
             }
         }
@@ -130,8 +138,12 @@ impl Stopper<'_> {
 
     fn may_attach_first(&self, key: &WorkloadKey, inventory: &Inventory, began: Instant) -> bool {
         let terms = inventory.permit.as_ref().and_then(|it| it.terms.as_ref());
-        let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
+        let Some((_, terms)) = terms else {
             return false;
+        };
+        let Some(patience) = terms.patience.limit() else {
+            // An operator on another node cannot tell its start from a boot.
+            return self.stores.ledger.slice().is_none() && began.elapsed() < ATTACHES_WITHIN;
         };
         let lease_ends = self.stores.uplink.standing().borrow().lease_ends;
         let was_overdue = lease_ends.is_none_or(|ends| ends + patience + ATTACHES_WITHIN < began);
@@ -245,11 +257,15 @@ impl Stopper<'_> {
         let (inventories, mut running) = (self.stores.inventories.lock(), Vec::new());
         for (key, inventory) in due.iter().filter_map(|key| inventories.get_key_value(key)) {
             let is_frozen = self.is_frozen(key, inventory);
+            let is_left = self.is_left_to_fences(key, inventory);
             for (id, entry, how) in inventory
                 .to_stop()
                 .filter(|_| !is_on(Mutation::StopSingles))
             {
                 let runs = match self.stores.live.get(id) {
+                    Some(live) if is_left && how != Stop::Scale && has_fenced_template(&live) => {
+                        false
+                    }
                     Some(live)
                         if is_frozen && how == Stop::Scale && has_only_current_pods(&live) =>
                     {
@@ -258,7 +274,8 @@ impl Stopper<'_> {
                     Some(live) => {
                         !is_stopped(&live, how, &entry.scale) && !self.stores.live.has_ended(id)
                     }
-                    None => !self.stores.live.is_gone(id) && !stopped.contains(id),
+                    // The watch of a new process may not have the object yet.
+                    None => !is_left && !self.stores.live.is_gone(id) && !stopped.contains(id),
                 };
                 running.extend(runs.then(|| Running::new(id, entry, how)));
             }
@@ -266,20 +283,25 @@ impl Stopper<'_> {
         running
     }
 
-    /// Whether the workload's fences keep its pods frozen, so that the pods can resume when the
+    /// Whether the workload's fences stop its pods if need be, so that the pods can go on when the
     /// lease returns.
     fn is_frozen(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
-        inventory
-            .permit
-            .as_ref()
-            .is_some_and(|permit| permit.fenced_in.is_some())
-            && self.stores.uplink.permits().fences.is_guarding(key)
-            && self.stores.ledger.still_hosts(key)
-            && self
-                .stops
-                .lock()
-                .get(key)
-                .is_some_and(|stopped| stopped.since.elapsed() < FROZEN_FOR)
+        let is_recent = |stopped: &Stopped| stopped.since.elapsed() < FROZEN_FOR;
+        self.is_left_to_fences(key, inventory)
+            || has_fences(inventory)
+                && self.stores.uplink.permits().fences.is_guarding(key)
+                && self.stores.ledger.still_hosts(key)
+                && self.stops.lock().get(key).is_some_and(is_recent)
+    }
+
+    /// Whether the fences may run on promises. A process without a slice gives no pass, so no fenced
+    /// pod starts beside it, also after a boot. Just after its first slice, it may have heard neither
+    /// of the fences nor of their promises.
+    pub(crate) fn is_left_to_fences(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        let (ledger, promised) = (self.stores.ledger, &self.stores.uplink.permits().promised);
+        let is_new = self.unattached_at.lock().elapsed() < ATTACHES_WITHIN;
+        let may_run = ledger.still_hosts(key) && (is_new || promised.hears(key, true));
+        has_fences(inventory) && (ledger.slice().is_none() || may_run)
     }
 
     async fn stop(&self, object: Running) -> (ObjectId, Result<(), CallError>) {
@@ -300,6 +322,14 @@ fn has_only_current_pods(live: &Value) -> bool {
     let status = &live["status"];
     status["observedGeneration"] == live["metadata"]["generation"]
         && status["updatedReplicas"] == status["replicas"]
-        && without_fence(live).is_some()
-        && unstoppable_container(live).is_none()
+        && has_fenced_template(live)
+}
+
+fn has_fenced_template(live: &Value) -> bool {
+    without_fence(live).is_some() && unstoppable_container(live).is_none()
+}
+
+fn has_fences(inventory: &Inventory) -> bool {
+    let permit = inventory.permit.as_ref();
+    permit.is_some_and(|permit| permit.fenced_in.is_some())
 }

@@ -59,6 +59,10 @@ const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// member, so it delays no failover after a power loss.
 const REACHED_FOR: Duration = Duration::from_secs(6);
 
+/// The time after the freeze of a primary from which a copy satisfies the planner, which allows for
+/// the difference between two wall clocks.
+const LAST_COPY_MARGIN: Duration = Duration::from_secs(1);
+
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
 pub(crate) struct CopyTarget {
@@ -75,6 +79,8 @@ pub(crate) struct CopyTarget {
     quorum: Option<Box<QuorumOrders>>,
     /// The number of the workload's jobs that have completed.
     completed: usize,
+    /// Whether the fences of a lost primary have frozen it.
+    is_host_frozen: bool,
     /// Whether the objects still have the barrier of the database's former role.
     pub(crate) has_barrier: bool,
     /// The name of the database's `Cluster`.
@@ -95,6 +101,8 @@ pub(crate) struct CopyState {
     pub(crate) is_asked: bool,
     /// The number of completed jobs at the last poll.
     polled_results: usize,
+    /// When the primary was first seen to be frozen.
+    frozen_since: Option<Instant>,
     /// Whether the placement's objects are ready.
     is_ready: bool,
     pub(crate) start: Start,
@@ -171,6 +179,11 @@ impl CopyTarget {
             consistency: spec.data.as_ref()?.consistency,
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
+            is_host_frozen: placement
+                .orders
+                .tenure
+                .as_ref()
+                .is_some_and(|orders| orders.is_host_frozen()),
             has_barrier: false,
             cluster: spec
                 .database()
@@ -214,6 +227,18 @@ impl CopyState {
         before < self.target.completed && matches!(self.target.role, Role::Follower { .. })
     }
 
+    /// Whether a follower is to copy at once, because the planner waits for the last writes of a
+    /// frozen primary whose mover still answers.
+    pub(crate) fn lacks_last_writes(&mut self, now: Instant) -> bool {
+        if !self.target.is_host_frozen {
+            self.frozen_since = None;
+            return false;
+        }
+        let frozen_for = now - *self.frozen_since.get_or_insert(now);
+        let is_older = |age: Duration| age + LAST_COPY_MARGIN > frozen_for;
+        self.copy.reaches_primary && self.age_at(now).is_some_and(is_older)
+    }
+
     fn new(target: CopyTarget) -> Self {
         let now = Instant::now();
         let copy = CopyReport {
@@ -227,6 +252,7 @@ impl CopyState {
             due: now,
             is_asked: false,
             polled_results: 0,
+            frozen_since: None,
             is_ready: true,
             start: Start::default(),
             pace: TransferRate::default(),

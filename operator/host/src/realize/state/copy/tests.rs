@@ -15,6 +15,7 @@ fn target(driver: DataDriver, role: Role) -> CopyTarget {
         reached_for: REACHED_FOR,
         quorum: None,
         completed: 0,
+        is_host_frozen: false,
         consistency: Consistency::Live,
         has_barrier: false,
         cluster: None,
