@@ -3,8 +3,10 @@
 //!
 //! The fence asks the operators of its member for a pass, which lets the pod run for a stated time.
 //! When the last pass has expired, the fence freezes the other processes of the pod. The operator's
-//! own pods answer on `/fence` of their admin endpoint.
+//! own pods answer on `/fence` of their admin endpoint. While they renew no pass, the fence asks
+//! the member's gateways on `/promises`.
 
+mod gateways;
 mod pause;
 
 use std::{collections::BTreeMap, env, fs, net::SocketAddr, time::Duration};
@@ -17,7 +19,7 @@ use futures::{
 };
 use hanse_core::{
     data::ASSIGNED_USER_VARIABLE,
-    fence::{Duty, Extension, FIRST_ANSWER_WITHIN, Fence, Pass, Question},
+    fence::{Duty, Extension, FIRST_ANSWER_WITHIN, Fence, Pass, Question, SignedGateways},
     workload::{FENCE_POD_VARIABLE, fence_name},
 };
 use parking_lot::Mutex;
@@ -25,6 +27,7 @@ use rustix::{
     io::Errno,
     process::{Pid, Signal, geteuid, getpid, kill_process},
 };
+use serde::de::DeserializeOwned;
 use tokio::{
     net::lookup_host,
     time::{Instant, sleep, sleep_until, timeout},
@@ -32,7 +35,9 @@ use tokio::{
 use tracing::{info, warn};
 
 use crate::{
-    cluster::Failures, environment::http_builder, ops::passes::EXTENSION_HEADER,
+    cluster::Failures,
+    environment::http_builder,
+    ops::passes::{EXTENSION_HEADER, GATEWAYS_HEADER},
     settings::FenceArguments,
 };
 
@@ -94,7 +99,11 @@ pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
         }
         tokio::join!(keep_finding(&operators), keep_asking(&operators))
     };
-    tokio::join!(asking, guard(&operators.fence, operators.started));
+    tokio::join!(
+        asking,
+        gateways::keep_asking(&operators),
+        guard(&operators.fence, operators.started)
+    );
     Ok(())
 }
 
@@ -129,13 +138,17 @@ impl Operators {
         select_ok(questions).await.map(drop)
     }
 
+    fn question(&self) -> Question {
+        Question {
+            workload: self.arguments.workload.clone(),
+            nonce: hex::encode(rand::random::<[u8; 16]>()),
+        }
+    }
+
     /// Asks one operator, and takes its answer over. Returns when the next question is due.
     async fn ask(&self, address: SocketAddr) -> anyhow::Result<Instant> {
         let FenceArguments { key, workload, .. } = &self.arguments;
-        let question = Question {
-            workload: workload.clone(),
-            nonce: hex::encode(rand::random::<[u8; 16]>()),
-        };
+        let question = self.question();
         let asker = self
             .name
             .as_ref()
@@ -147,17 +160,20 @@ impl Operators {
         );
         let asked = self.started.elapsed();
         let answer = self.client.get(url).send().await?;
-        let header = answer.headers().get(EXTENSION_HEADER);
-        let extension =
-            header.and_then(|header| serde_json::from_slice::<Extension>(header.as_bytes()).ok());
-        let extension = extension.filter(|extension| extension.answers(key, &question));
-        let left = read_pass(answer).await.and_then(|pass| {
+        let extension = header::<Extension>(&answer, EXTENSION_HEADER)
+            .filter(|extension| extension.answers(key, &question));
+        let gateways = header::<SignedGateways>(&answer, GATEWAYS_HEADER)
+            .and_then(|signed| signed.verify(key, &question));
+        let left = read_answer::<Pass>(answer).await.and_then(|pass| {
             pass.left(key, &question)
                 .context("the answer is not signed by this member")
         });
         let mut fence = self.fence.lock();
         if let Some(extension) = &extension {
             fence.extend(asked, extension);
+        }
+        if let Some(gateways) = gateways {
+            fence.learn(gateways);
         }
         let left = left?;
         fence.heard(asked, left);
@@ -166,7 +182,11 @@ impl Operators {
     }
 }
 
-async fn read_pass(answer: reqwest::Response) -> anyhow::Result<Pass> {
+fn header<T: DeserializeOwned>(answer: &reqwest::Response, name: &str) -> Option<T> {
+    serde_json::from_slice(answer.headers().get(name)?.as_bytes()).ok()
+}
+
+async fn read_answer<T: DeserializeOwned>(answer: reqwest::Response) -> anyhow::Result<T> {
     if !answer.status().is_success() {
         bail!("{}", answer.text().await?.trim());
     }

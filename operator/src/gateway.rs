@@ -8,11 +8,15 @@
 //! ```
 //!
 //! It runs in pods of its own, holds no key of the member, and goes on with its last tables while
-//! the operator or the API server is down.
+//! the operator or the API server is down. It also gathers and makes the promises on which fenced
+//! applications run without operators.
 
+mod fences;
 mod inbound;
 mod metrics;
 mod outbound;
+mod promises;
+mod recorder;
 mod relay;
 mod router;
 #[cfg(test)]
@@ -46,7 +50,7 @@ use crate::{
         readiness::Readiness,
     },
     peer::tunnel::Identity,
-    services::{SEEDS_KEY, read_callers, read_table},
+    services::{SEEDS_KEY, read_callers, read_fence_orders, read_table},
     settings::gateway::GatewayArguments,
 };
 
@@ -77,7 +81,13 @@ pub async fn run(
     let (readiness, ready) = watch::channel(Readiness::waiting_for("its key and its tables"));
     let admin = Admin::new(&registry, ready, watch::channel(None).1);
     let stop = CancellationToken::new();
-    tokio::spawn(admin::serve(Box::new(probes), admin, stop.clone()));
+    let for_fences = fences::routes(router.clone());
+    tokio::spawn(admin::serve_with(
+        Box::new(probes),
+        admin,
+        for_fences,
+        stop.clone(),
+    ));
     let drained = async {
         shutdown.await;
         let _ = timeout(arguments.drain, async {
@@ -108,6 +118,10 @@ async fn serve(
     let never = CancellationToken::new();
     tokio::spawn(inbound::serve(router.clone(), peers));
     tokio::join!(
+        router
+            .promises
+            .recorder
+            .run(Api::namespaced(client.clone(), namespace)),
         secrets.keep(
             Api::namespaced(client.clone(), namespace),
             watching().fields(&format!("metadata.name={name}")),
@@ -165,6 +179,8 @@ async fn follow_tables(
             let table = tables.get(key).and_then(Result::ok);
             if key.1.contains('.') {
                 listeners.apply(&key.1, table.as_deref().and_then(read_table));
+                let orders = table.as_deref().map_or_default(read_fence_orders);
+                router.promises.apply(&key.1, orders);
             } else {
                 router
                     .callers

@@ -63,6 +63,9 @@ pub struct Operator {
     pub ledger: watch::Receiver<Option<Ledger>>,
     /// This member's key and certificate.
     pub credentials: Arc<Credentials>,
+    /// Its answers to fences.
+    #[doc(hidden)]
+    pub passes: Passes,
     tasks: JoinSet<anyhow::Result<()>>,
     stop: CancellationToken,
 }
@@ -207,9 +210,10 @@ impl Entered {
             .has_booted
             .store(has_booted, Ordering::Relaxed);
         let maps = own_config_maps(&self.settings, &self.environment);
-        passes.send_replace(Some(
-            Passes::new(&self.credentials.key, &uplink).reading(maps),
-        ));
+        let for_fences = Passes::new(&self.credentials.key, &uplink)
+            .reading(maps)
+            .naming_gateway(&self.settings);
+        passes.send_replace(Some(for_fences.clone()));
         take_census(
             registry,
             &self.settings,
@@ -254,6 +258,7 @@ impl Entered {
             uplink,
             ledger,
             credentials: self.credentials,
+            passes: for_fences,
             tasks,
             stop,
         })

@@ -425,7 +425,7 @@ async fn three_voters_of_four() -> ([Member; 3], Member) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newcomer_whose_invitation_names_nobody_who_votes_is_told_who_does() {
-    let (voters, four) = three_voters_of_four().await;
+    let (voters, four) = Box::pin(three_voters_of_four()).await;
     let mut invitation = voters[0].invite("epsilon").await;
     invitation.voters = vec![four.peer()];
     let five = start("five", "epsilon", Entry::Join(invitation)).await;
@@ -437,7 +437,7 @@ async fn a_newcomer_whose_invitation_names_nobody_who_votes_is_told_who_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_knows_nobody_who_votes_is_told_who_does() {
-    let (voters, four) = three_voters_of_four().await;
+    let (voters, four) = Box::pin(three_voters_of_four()).await;
     let invitation = voters[0].invite("epsilon").await;
     let mut five = start("five", "epsilon", Entry::Join(invitation)).await;
     five.until("it is a member", |slice| {

@@ -130,6 +130,22 @@ spec:
       nodePort: {{ $service.nodePort }}
       {{- end }}
 ---
+# Where the fences of this cluster find each gateway pod while no operator answers them.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-ip
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    app.kubernetes.io/component: gateway-ip
+spec:
+  clusterIP: None
+  selector:
+    hanse.dev/gateway: {{ $name }}
+  ports:
+    - {name: admin, port: 7444, targetPort: admin}
+---
 # The operator writes the gateway's TLS key into it.
 apiVersion: v1
 kind: Secret
@@ -164,6 +180,11 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]
+  # The record of the promises that the gateway makes to the fences of other members.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [hanse-promises]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

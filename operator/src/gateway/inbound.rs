@@ -69,7 +69,15 @@ fn authorize(router: &Router, request: &Request, keys: &[PublicKey]) -> Option<(
     Some((slot, caller))
 }
 
-async fn forward(router: &Router, call: Call) -> io::Result<()> {
+async fn forward(router: &Router, mut call: Call) -> io::Result<()> {
+    if let Some(has_promised) = router.promises.promise(&call.caller, &call.request).await {
+        let answer = if has_promised {
+            Reply::Accepted
+        } else {
+            Reply::Denied
+        };
+        return reply(&mut call.tunnel, answer).await;
+    }
     let Call {
         mut tunnel,
         mut slot,

@@ -11,7 +11,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::metrics::Metrics;
+use super::{metrics::Metrics, promises::Promises};
 use crate::peer::tunnel::{Identity, tune};
 
 /// The most connections of a gateway pod, and of one tenant in it. A stalled connection takes up to
@@ -41,6 +41,7 @@ pub(super) struct Router {
     /// The pods of this cluster; `None` while only tenants may call.
     pub(super) callers: watch::Sender<Option<Callers>>,
     pub(super) metrics: Metrics,
+    pub(super) promises: Promises,
     /// The longest wait of a new connection to a `Single` without a pod.
     pub(super) held_for: Duration,
     connections: Arc<Semaphore>,
@@ -108,6 +109,7 @@ impl Router {
             tenants: Mutex::default(),
             callers: watch::Sender::new(None),
             metrics: Metrics::register(registry)?,
+            promises: Promises::new(),
             held_for,
             connections: Semaphore::new(MAX_CONNECTIONS as usize).into(),
         })

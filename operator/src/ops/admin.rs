@@ -46,7 +46,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    passes::{Asker, EXTENSION_HEADER, Passes},
+    passes::{Asker, EXTENSION_HEADER, GATEWAYS_HEADER, Passes},
     readiness::Readiness,
     shell_proxy::{self, Lasting},
 };
@@ -162,9 +162,12 @@ async fn fence(
     let header = answer
         .extension
         .map(|extension| [(EXTENSION_HEADER, json!(extension).to_string())]);
+    let gateways = answer
+        .gateways
+        .map(|gateways| [(GATEWAYS_HEADER, json!(gateways).to_string())]);
     match answer.pass {
-        Ok(pass) => (header, Json(pass)).into_response(),
-        Err(why) => (StatusCode::FORBIDDEN, header, format!("{why}\n")).into_response(),
+        Ok(pass) => (header, gateways, Json(pass)).into_response(),
+        Err(why) => (StatusCode::FORBIDDEN, header, gateways, format!("{why}\n")).into_response(),
     }
 }
 

@@ -1,10 +1,11 @@
 //! Tells the fences of this cluster's pods whether their workloads may run ([`hanse_core::fence`]).
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use hanse_core::{
     data::Role,
-    fence::{Extension, FIRST_ANSWER_WITHIN, Pass, Question},
+    failsafe::late_below,
+    fence::{Extension, FIRST_ANSWER_WITHIN, Gateways, Pass, Question, SignedGateways},
     id::{Epoch, PrivateKey, PublicKey, WorkloadKey},
     slice::Slice,
     state::Keep,
@@ -14,10 +15,19 @@ use kube::Api;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::{realize::stored_permit, uplink::Uplink};
+use crate::{realize::stored_permit, settings::Settings, uplink::Uplink};
 
 /// The header of an answer that has the [`Extension`], as JSON.
 pub(crate) const EXTENSION_HEADER: &str = "hanse-extension";
+
+/// The header of an answer that has the [`SignedGateways`], as JSON.
+pub(crate) const GATEWAYS_HEADER: &str = "hanse-gateways";
+
+/// The port at which the chart's gateway pods answer fences.
+const GATEWAY_PORT: u16 = 7444;
+
+/// The most gateway pods that a fence learns of.
+const MAX_GATEWAY_PODS: usize = 16;
 
 /// A fence waits one second for its answer.
 const READ_WITHIN: Duration = Duration::from_millis(800);
@@ -32,20 +42,25 @@ pub struct Passes {
     key: PrivateKey,
     uplink: Uplink,
     inventories: Option<Api<ConfigMap>>,
+    /// `HOST:PORT` of the headless Service of this member's gateway.
+    gateway: Option<String>,
 }
 
 /// The fence that asks. A fence of an earlier release gives no name, and gets no extension.
+#[doc(hidden)]
 #[derive(Deserialize)]
-pub(super) struct Asker {
-    fence: Option<String>,
+pub struct Asker {
+    pub fence: Option<String>,
     /// The epoch of its extension.
     #[serde(default)]
-    epoch: u64,
+    pub epoch: u64,
 }
 
-pub(super) struct Answer {
-    pub(super) pass: Result<Pass, &'static str>,
-    pub(super) extension: Option<Extension>,
+#[doc(hidden)]
+pub struct Answer {
+    pub pass: Result<Pass, &'static str>,
+    pub extension: Option<Extension>,
+    pub gateways: Option<SignedGateways>,
 }
 
 /// The times of an answer.
@@ -68,6 +83,7 @@ impl Passes {
             key,
             uplink,
             inventories: None,
+            gateway: None,
         }
     }
 
@@ -79,9 +95,19 @@ impl Passes {
         }
     }
 
+    /// With a gateway in `settings`, fences learn where to ask for promises.
+    pub(crate) fn naming_gateway(self, settings: &Settings) -> Self {
+        let (name, namespace) = (settings.gateway.name.as_ref(), &settings.namespace);
+        Self {
+            gateway: name.map(|name| format!("{name}-ip.{namespace}.svc:{GATEWAY_PORT}")),
+            ..self
+        }
+    }
+
     /// A process without a slice gives no pass on any terms: a person may have declared its member
     /// off.
-    pub(super) async fn of(&self, question: &Question, asker: &Asker) -> Answer {
+    #[doc(hidden)]
+    pub async fn of(&self, question: &Question, asker: &Asker) -> Answer {
         // The lease is read first, so that the slice is at least as new.
         let (key, lease) = (&question.workload, self.uplink.lease_left());
         let slice = self.uplink.slice().borrow().clone();
@@ -92,6 +118,7 @@ impl Passes {
             return Answer {
                 pass: Err(NO_PLACE),
                 extension: None,
+                gateways: None,
             };
         };
         if let Some(fence) = &asker.fence {
@@ -111,6 +138,7 @@ impl Passes {
             return Answer {
                 pass: Err(NO_PLACE),
                 extension: extend(epoch, None),
+                gateways: None,
             };
         }
         let times = if is_lost(slice, &own) && !lease.is_zero() {
@@ -131,7 +159,28 @@ impl Passes {
             extension: times
                 .extension
                 .and_then(|(epoch, left)| extend(epoch, Some(left))),
+            gateways: self
+                .gateways(slice, &own, key)
+                .filter(|_| asker.fence.is_some())
+                .map(|gateways| SignedGateways::sign(&self.key, question, &gateways)),
         }
+    }
+
+    /// The gateways that gather promises for a workload with data.
+    fn gateways(&self, slice: &Slice, own: &PublicKey, key: &WorkloadKey) -> Option<Gateways> {
+        let placement = slice.placements.get(key).filter(|row| row.role.is_some())?;
+        let member = slice.members.values().find(|row| row.key == *own)?;
+        let patience = placement
+            .terms()
+            .and_then(|(_, terms)| terms.patience.limit());
+        let pods = self.uplink.permits().gateway_pods.lock();
+        let addresses = pods.iter().map(|pod| SocketAddr::new(*pod, GATEWAY_PORT));
+        Some(Gateways {
+            key: member.gateway.as_ref()?.key,
+            pods: addresses.take(MAX_GATEWAY_PODS).collect(),
+            name: self.gateway.clone()?,
+            ask_below: late_below(slice.federation.timings) + patience.unwrap_or_default(),
+        })
     }
 
     /// The extension by a slice that is current. The pods of an orphaned workload run for good.

@@ -15,8 +15,14 @@ mod round;
 mod views;
 mod watches;
 
+use std::collections::BTreeMap;
+
 use futures::future::BoxFuture;
-use hanse_core::gateway::{Callers, Table};
+use hanse_core::{
+    failsafe::relay::RelayOrders,
+    gateway::{Callers, Table},
+    id::WorkloadKey,
+};
 use hanse_operator_member::{
     cluster::{Cluster, terms::Terms},
     settings::gateway::GatewaySettings,
@@ -33,6 +39,12 @@ pub const SEEDS_KEY: &str = "seeds";
 /// The key of a table in its `ConfigMap`.
 const TABLE_KEY: &str = "table";
 
+/// The key of the [`FenceOrders`] in the `ConfigMap` of a table.
+const FENCES_KEY: &str = "fences";
+
+/// The orders about each fenced workload with data in one namespace.
+pub type FenceOrders = BTreeMap<WorkloadKey, RelayOrders>;
+
 /// The key of the cluster's pods in their `ConfigMap`.
 const CALLERS_KEY: &str = "callers";
 
@@ -46,6 +58,16 @@ pub fn read_callers(config_map: &ConfigMap) -> Option<Callers> {
 #[must_use]
 pub fn read_table(config_map: &ConfigMap) -> Option<Table> {
     serde_json::from_str(config_map.data.as_ref()?.get(TABLE_KEY)?).ok()
+}
+
+#[must_use]
+pub fn read_fence_orders(config_map: &ConfigMap) -> FenceOrders {
+    let text = config_map
+        .data
+        .as_ref()
+        .and_then(|data| data.get(FENCES_KEY));
+    text.and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default()
 }
 
 /// Runs until `stop`. Without a gateway it only removes the objects of an earlier gateway.

@@ -120,7 +120,9 @@ impl Follower<'_> {
                 let mut placed = row.hosts.iter().filter(|(_, host)| {
                     matches!(host.presence, Presence::Heard | Presence::Silent)
                 });
-                if runs_here || placed.any(|(name, _)| self.uplink.permits().runs_on(name)) {
+                let permits = self.uplink.permits();
+                let is_heard = permits.promised.hears(key, false);
+                if runs_here || is_heard || placed.any(|(name, _)| permits.runs_on(name)) {
                     running_on.insert(key.clone());
                 }
             }

@@ -2,6 +2,7 @@
 //! to date.
 
 mod callers;
+mod fences;
 mod stand_ins;
 
 use std::{
@@ -40,7 +41,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    TABLE_KEY,
+    FENCES_KEY, FenceOrders, TABLE_KEY,
     objects::{self, label},
     views::{ALL, Known, Views},
     watches::Watches,
@@ -144,6 +145,7 @@ impl<'a> Rounds<'a> {
             }
             if namespaces.contains(&self.watches.namespace) {
                 let now = self.watches.gateway_addresses();
+                *self.uplink.permits().gateway_pods.lock() = now.keys().copied().collect();
                 if std::mem::replace(&mut gateways, now) != gateways {
                     self.work_queue.mark(ALL.to_owned());
                 }
@@ -179,9 +181,10 @@ impl<'a> Rounds<'a> {
         }
         let (mut table, withheld) = self.table(namespace, view, stored.as_ref());
         self.admit_callers(namespace, &mut table);
-        if stored.as_ref() != Some(&table)
-            && let Err(error) = self.store(namespace, &table).await
-        {
+        let fences = self.fence_orders(namespace, &table.view.tenant);
+        let is_stored = stored.as_ref() == Some(&table)
+            && self.watches.stored_fence_orders(namespace) == fences;
+        if !is_stored && let Err(error) = self.store(namespace, &table, &fences).await {
             // The addresses in an outdated table may pass to the pods of other tenants.
             if matches!(error, CallError::Refused { .. }) {
                 self.clear(namespace).await?;
@@ -299,12 +302,20 @@ impl<'a> Rounds<'a> {
         (table, withheld)
     }
 
-    async fn store(&self, namespace: &str, table: &Table) -> Result<(), CallError> {
-        let config_map = json!({
+    async fn store(
+        &self,
+        namespace: &str,
+        table: &Table,
+        fences: &FenceOrders,
+    ) -> Result<(), CallError> {
+        let mut config_map = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": self.watches.table_name(namespace), "labels": {GATEWAY_LABEL: self.watches.name}},
             "data": {TABLE_KEY: json!(table).to_string()},
         });
+        if !fences.is_empty() {
+            config_map["data"][FENCES_KEY] = json!(fences).to_string().into();
+        }
         self.apply(&self.watches.tables, &self.watches.namespace, &config_map)
             .await
     }

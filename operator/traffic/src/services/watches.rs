@@ -1,5 +1,7 @@
 //! The local objects on which the gateway's tables depend.
 
+mod fences;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -22,7 +24,8 @@ use kube::{Api, Client, Resource, core::ObjectMeta};
 use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
-use super::read_table;
+use self::fences::{Fence, SecurityContext};
+use super::{FenceOrders, read_fence_orders, read_table};
 
 /// The few fields of a pod that matter here. All pods of the cluster are held.
 #[derive(Debug, Clone, Deserialize, Resource)]
@@ -53,6 +56,10 @@ impl PodAddress {
 struct PodSpec {
     host_network: bool,
     node_name: Option<String>,
+    restart_policy: Option<String>,
+    security_context: SecurityContext,
+    #[serde(rename = "initContainers", deserialize_with = "fences::deserialize")]
+    fences: Vec<Fence>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -202,6 +209,12 @@ impl Watches {
     pub(super) fn stored_table(&self, namespace: &str) -> Option<Table> {
         let key = (self.namespace.clone(), self.table_name(namespace));
         read_table(self.tables.get(&key)?.ok()?.as_ref())
+    }
+
+    pub(super) fn stored_fence_orders(&self, namespace: &str) -> FenceOrders {
+        let key = (self.namespace.clone(), self.table_name(namespace));
+        let stored = self.tables.get(&key).and_then(Result::ok);
+        stored.map_or_default(|config_map| read_fence_orders(&config_map))
     }
 
     /// The namespaces that have a table.
