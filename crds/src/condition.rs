@@ -102,6 +102,9 @@ pub const WRITES_SET_ASIDE: &str = "WritesSetAside";
 pub const NAMESPACE_RENAMED: &str = "NamespaceRenamed";
 /// The reason of [`PROGRESSING`] after a fault or a loss, as opposed to an edit or a planned move.
 pub const RECOVERING: &str = "Recovering";
+/// The reason of [`READY`] while a fenced primary runs without its operators.
+#[doc(hidden)]
+pub const OPERATORS_AWAY: &str = "OperatorsAway";
 
 /// The latest observation of one aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]

@@ -11,7 +11,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    COPY_KEPT, DATA_LOST, DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING,
+    COPY_KEPT, DATA_LOST, DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, OPERATORS_AWAY, RECOVERING,
     REHEARSAL_FAILED, RESTORING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TAKING_OVER, TERMS_PENDING,
     UNPREPARED, UPGRADE_INTERRUPTED, WRITES_SET_ASIDE,
 };
@@ -93,6 +93,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
             DRILL_FAILED,
             LEFT_BEHIND,
             NAMESPACE_RENAMED,
+            OPERATORS_AWAY,
             RECOVERING,
             REHEARSAL_FAILED,
             RESTORING,

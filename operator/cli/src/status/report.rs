@@ -5,8 +5,8 @@ use hanse_crds::{
     FederatedWorkload, Fencing, Lease, Member, PlacementMode, PlacementState, PlacementStatus,
     RolloutPhase, RolloutStatus, StandbyStatus, Survives,
     condition::{
-        COMPLIANT, DELETED_ELSEWHERE, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED, READY,
-        RECOVERING, STALLED, SURVIVABLE,
+        COMPLIANT, DELETED_ELSEWHERE, NAMESPACE_RENAMED, OPERATORS_AWAY, PLACED, PROGRESSING,
+        PROTECTED, READY, RECOVERING, STALLED, SURVIVABLE,
     },
 };
 use k8s_openapi::{
@@ -276,8 +276,11 @@ impl WorkloadRow {
         let lacks = lacks.then(|| {
             format!("has {has} of {asked} standbys: no other member can have its objects ready")
         });
+        let runs_on = because
+            .as_ref()
+            .is_some_and(|it| it.reason == OPERATORS_AWAY);
         Self {
-            severity: if is_under_way(workload, now) {
+            severity: if runs_on || is_under_way(workload, now) {
                 Safety::AtRisk
             } else {
                 Safety::Failing
@@ -340,6 +343,8 @@ impl WorkloadRow {
         if let Some(because) = &self.because {
             let state = if self.severity == Safety::Failing {
                 "is not healthy"
+            } else if because.reason == OPERATORS_AWAY {
+                "runs without its operators"
             } else {
                 "is changing"
             };
@@ -419,7 +424,9 @@ fn explanation(conditions: &[Condition]) -> Option<Because> {
     if by_type(READY).is_some_and(|it| it.reason == DELETED_ELSEWHERE) {
         return None;
     }
-    let telling = is(PLACED, ConditionStatus::False)
+    let telling = by_type(READY)
+        .filter(|ready| ready.reason == OPERATORS_AWAY)
+        .or_else(|| is(PLACED, ConditionStatus::False))
         .or_else(|| is(COMPLIANT, ConditionStatus::False))
         .or_else(|| is(STALLED, ConditionStatus::True))
         .or_else(|| by_type(READY).filter(|ready| ready.status != ConditionStatus::True));
@@ -489,6 +496,24 @@ mod tests {
                 safety: Safety::AtRisk,
                 message: message.to_owned()
             }]
+        );
+    }
+
+    #[test]
+    fn an_application_that_runs_without_its_operators_is_at_risk() {
+        let conditions = [(READY, "Unknown", OPERATORS_AWAY), (PLACED, "False", "Waiting")]
+            .map(|(name, status, reason)| json!({"type": name, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}));
+        let spec = serde_json::from_value(json!({"manifests": []})).unwrap();
+        let mut workload = FederatedWorkload::new("blog", spec);
+        workload.metadata.namespace = Some("shop".to_owned());
+        workload.status =
+            serde_json::from_value(json!({"desired": 1, "conditions": conditions})).unwrap();
+        assert_eq!(
+            WorkloadRow::of(&workload, Timestamp::MAX).finding(),
+            Some(Finding {
+                safety: Safety::AtRisk,
+                message: "shop/blog runs without its operators: OperatorsAway".to_owned()
+            })
         );
     }
 

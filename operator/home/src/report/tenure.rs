@@ -2,12 +2,13 @@
 //! owner expects. Pure.
 
 use hanse_core::{
-    id::WorkloadKey,
+    data::lost_writes,
+    id::{MemberName, WorkloadKey},
     slice::{OwnedWorkload, Slice},
 };
 use hanse_crds::{
-    FailoverStatus, NEVER,
-    condition::{PROTECTED, TERMS_PENDING, WRITES_SET_ASIDE},
+    ConditionStatus, FailoverStatus, NEVER,
+    condition::{OPERATORS_AWAY, PROTECTED, READY, TERMS_PENDING, WRITES_SET_ASIDE},
 };
 
 use super::{conditions::Finding, number::count};
@@ -26,6 +27,36 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload) -> Option<FailoverSta
     status.pending = tenure.is_pending;
     status.lost_epoch = (!lease.is_held()).then(|| count(lease.epoch().0));
     Some(status)
+}
+
+/// The lost host whose fences run on the promises of its followers.
+pub(super) fn promised_host(owned: &OwnedWorkload) -> Option<&MemberName> {
+    let tenure = owned.tenure.as_ref().filter(|tenure| tenure.is_deferred)?;
+    let host = owned.hosts.get(&tenure.host)?;
+    (host.is_placed() && !host.lease_held).then_some(&tenure.host)
+}
+
+/// The condition `Ready` of a workload that runs without its operators. Its pods are alive, and
+/// nobody reports whether they are ready.
+pub(super) fn without_operators(owned: &OwnedWorkload) -> Option<Finding> {
+    let host = promised_host(owned)?;
+    let followers = owned
+        .hosts
+        .values()
+        .filter(|it| it.standby && it.lease_held);
+    let newest = followers.filter_map(|it| it.copy()?.as_of_ms).max();
+    let cost = if owned.spec.data.as_ref()?.has_quorum() && owned.protection().is_ok() {
+        "no acknowledged commit is lost".to_owned()
+    } else {
+        lost_writes(newest.map(|ms| ms - ms % 1_000))
+    };
+    let message = format!(
+        "the application runs in {host} without its operators, and fails over if one of its pods dies: repair the operators; if {host} \
+         fails now, {cost}"
+    );
+    let mut finding = Finding::new(READY, false, OPERATORS_AWAY, message);
+    finding.holds = ConditionStatus::Unknown;
+    Some(finding)
 }
 
 /// For a workload with files that only a person may give up.

@@ -287,6 +287,10 @@ fn placement(
     };
     let row = slice.members.get(member);
     let message = match (state, current, &standing.reason) {
+        (PlacementState::Lost, ..) if tenure::promised_host(owned) == Some(member) => {
+            "its operators do not answer, and its pods run on the promises of the followers"
+                .to_owned()
+        }
         (PlacementState::Lost, ..) => lost(&owned.spec).to_owned(),
         (PlacementState::Silent, ..) => {
             "the member is silent; surge replicas run elsewhere".to_owned()
@@ -394,12 +398,14 @@ fn findings(
     let of_proofs = Finding::worse(of_source, drill::protection(input.key, owned));
     let of_rename = super::rename::protection(slice, input.key, owned);
     findings.extend(Finding::worse(of_proofs, of_rename));
-    if let Some(unwritable) = data::unwritable(slice, input.key, owned)
+    let overruling =
+        tenure::without_operators(owned).or_else(|| data::unwritable(slice, input.key, owned));
+    if let Some(overruling) = overruling
         && let Some(ready) = findings
             .iter_mut()
-            .find(|found| found.kind == unwritable.kind)
+            .find(|found| found.kind == overruling.kind)
     {
-        *ready = unwritable;
+        *ready = overruling;
     }
     if let Some(rollout) = &status.rollout {
         rollout::overrule(&mut findings, owned, rollout);
