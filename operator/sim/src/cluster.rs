@@ -14,6 +14,7 @@ use std::{
 use hanse_core::{
     data::DATA_LABEL,
     id::{OwnerName, WorkloadKey},
+    workload::without_fence,
 };
 use hanse_crds::names;
 use serde_json::{Value, json};
@@ -46,6 +47,7 @@ struct Pods {
     starts: Option<Duration>,
     /// When the last of them has ended.
     ends: Option<Duration>,
+    has_fence: bool,
 }
 
 /// One cluster without its operator.
@@ -59,6 +61,8 @@ pub struct Cluster {
     seen: u64,
     /// The Deployments whose pods run and are not ready.
     unready: BTreeSet<Id>,
+    /// The Deployments whose fences let their pods run.
+    passing: BTreeSet<Id>,
     due: Option<Duration>,
 }
 
@@ -74,6 +78,7 @@ impl Cluster {
             idle_until: Duration::ZERO,
             seen: 0,
             unready: BTreeSet::new(),
+            passing: BTreeSet::new(),
             due: None,
         }
     }
@@ -86,8 +91,30 @@ impl Cluster {
 
     /// The workloads of which pods run.
     pub fn runs(&self) -> impl Iterator<Item = &WorkloadKey> {
-        let running = self.pods.values().filter(|pods| pods.running > 0);
-        running.filter_map(|pods| pods.workload.as_ref())
+        let running = self.pods.iter().filter(|(id, _)| self.is_at_work(id));
+        running.filter_map(|(_, pods)| pods.workload.as_ref())
+    }
+
+    /// Whether pods of a Deployment run, and no fence holds them back.
+    #[must_use]
+    pub fn is_at_work(&self, deployment: &Id) -> bool {
+        self.pods.get(deployment).is_some_and(|pods| {
+            pods.running > 0 && (!pods.has_fence || self.passing.contains(deployment))
+        })
+    }
+
+    /// The Deployments that have pods with a fence.
+    pub fn fenced(&self) -> impl Iterator<Item = &Id> {
+        let fenced = self
+            .pods
+            .iter()
+            .filter(|(_, pods)| pods.running > 0 && pods.has_fence);
+        fenced.map(|(id, _)| id)
+    }
+
+    /// Lets the fenced pods of these Deployments, and no others, run.
+    pub fn let_pass(&mut self, deployments: BTreeSet<Id>) {
+        self.passing = deployments;
     }
 
     /// Whether pods of a Deployment run, those included that are to end.
@@ -243,6 +270,7 @@ impl Cluster {
         {
             pods.workload = key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION]);
         }
+        pods.has_fence = without_fence(object).is_some();
         let ends = object["metadata"]["deletionTimestamp"].is_string();
         let asked = object["spec"]["replicas"].as_u64().unwrap_or(1);
         let wanted = if ends { 0 } else { asked };

@@ -148,6 +148,11 @@ async fn change_patience(member: &SimulatedMember, api: &Api<FederatedWorkload>)
     let random = &member.orders;
     let mut first = workload();
     first.spec.failover.after = random.pick(&[None, None, Some("4s")]).map(str::to_owned);
+    if member.scene.with(|seen| seen.is_fenced) {
+        // The simulation's lease is too short for the first promises.
+        let rules = json!({"standby": 2, "fencing": "Sidecar", "hardStop": true, "after": "4s"});
+        first.spec.failover = serde_json::from_value(rules).expect("valid rules");
+    }
     loop {
         let found = api.get_opt(NAME).await;
         if matches!(found, Ok(None)) {

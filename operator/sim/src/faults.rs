@@ -56,12 +56,18 @@ pub enum Fault {
     Serve(String, Service),
     /// The owner that invited a member wants it to leave for good.
     Revoke(String),
+    /// The gateway of a member reaches no other gateway.
+    CutGateway(String),
+    /// That gateway has its link again.
+    MendGateway(String),
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Kill(it) => write!(f, "the operator of {it} is killed"),
+            Self::CutGateway(it) => write!(f, "the gateway of {it} is cut off"),
+            Self::MendGateway(it) => write!(f, "the gateway of {it} is connected"),
             Self::Stop(it) => write!(f, "the operator of {it} is stopped"),
             Self::Continue(it) => write!(f, "the operator of {it} goes on"),
             Self::Suspend(it) => write!(f, "all of {it} is suspended"),

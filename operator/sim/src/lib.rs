@@ -19,7 +19,7 @@
 //! - [`rollout`]: a staged rollout, a leader's lies about it, and the check of each host's
 //!   revision.
 //! - [`data`]: workloads with volumes, and the checks of their writes. [`databases`]: the same for
-//!   synchronous databases.
+//!   synchronous databases. [`fences`]: their fences, and the gateways that promise to them.
 //! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: the observations from outside the
 //!   operators, and their checks.
 
@@ -31,6 +31,7 @@ pub mod data;
 pub mod databases;
 pub mod disk;
 pub mod faults;
+pub mod fences;
 pub mod history;
 pub mod hostile;
 pub mod keys;

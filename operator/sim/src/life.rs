@@ -1,9 +1,13 @@
 //! One run of a simulated machine: its operator, and the clients of its owner.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use anyhow::Context as _;
 use hanse_operator::{
+    ops::passes::Passes,
     peer::{Credentials, Peer, Peers},
     replicate::ledger::Ledger,
     run::Operator,
@@ -13,9 +17,15 @@ use hanse_operator::{
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
-    adversary, clients, data, hostile, member::SimulatedMember, process::Process, scene::Running,
+    adversary, clients, data, hostile,
+    member::SimulatedMember,
+    process::Process,
+    scene::{Running, Seen},
     world::LOOK_EVERY,
 };
+
+/// The interval at which an operator looks for the questions of fences.
+const ANSWER_EVERY: Duration = Duration::from_millis(40);
 
 impl SimulatedMember {
     /// Starts its operator.
@@ -73,10 +83,32 @@ impl SimulatedMember {
             }
             std::future::pending().await
         };
+        let passes = operator.passes.clone();
+        let answering = async {
+            self.answer_fences(&passes).await;
+            std::future::pending().await
+        };
         tokio::select! {
             biased;
             ended = operator.until(std::future::pending()) => ended.context("the operator ended"),
             ended = owner => ended,
+            ended = answering => ended,
+        }
+    }
+
+    /// Answers the questions of fences to this operator. Never ends in a simulation with fences.
+    async fn answer_fences(&self, passes: &Passes) {
+        let take = |seen: &mut Seen| Some(seen.fences.as_mut()?.take_questions(&self.machine));
+        while let Some(questions) = self.scene.with(take) {
+            for asked in questions {
+                let answer = passes.of(&asked.question, &asked.asker).await;
+                self.scene.with(|seen| {
+                    seen.fences
+                        .as_mut()
+                        .map(|fences| fences.hear(&asked, &answer))
+                });
+            }
+            sleep(ANSWER_EVERY).await;
         }
     }
 

@@ -68,6 +68,12 @@ struct Arguments {
     /// A primary outlasts its lease by patience, pins and promises.
     #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout", "quorum", "clock"])]
     patience: bool,
+    /// A fenced primary runs on while its operators are away.
+    #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout", "quorum", "clock", "patience"])]
+    fences: bool,
+    /// Leaves out a rule of the fences or the gateways, to see that it is needed.
+    #[arg(long, requires = "fences")]
+    flaw: Option<hanse_sim::fences::Flaw>,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -185,8 +191,15 @@ fn run_here(arguments: &Arguments, seed: u64) -> ExitCode {
     } else {
         simulation::run
     };
+    let run = || {
+        if arguments.fences {
+            simulation::run_with_fences(seed, arguments.mutation, arguments.flaw)
+        } else {
+            run(seed, arguments.mutation)
+        }
+    };
     // Each thread seeds its hash maps once, and the logger has already done that in this thread.
-    match thread::scope(|scope| scope.spawn(|| run(seed, arguments.mutation)).join()) {
+    match thread::scope(|scope| scope.spawn(run).join()) {
         Ok(Ok(report)) => println!("{}", serde_json::json!(report)),
         Ok(Err(failure)) => println!("{failure}"),
         Err(_) => return ExitCode::FAILURE,

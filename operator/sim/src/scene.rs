@@ -19,7 +19,9 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 
 pub use crate::world::{LOOK_EVERY, elapsed, set_elapsed};
-use crate::{cluster::Cluster, databases::Databases, history::History, volumes::Volumes};
+use crate::{
+    cluster::Cluster, databases::Databases, fences::Fences, history::History, volumes::Volumes,
+};
 
 /// The handles of one running operator.
 pub struct Running {
@@ -38,6 +40,7 @@ pub struct Scene(Arc<Mutex<Seen>>);
 
 /// The content of a [`Scene`].
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Seen {
     /// The operators that run now, by member.
     pub running: BTreeMap<String, Running>,
@@ -69,6 +72,10 @@ pub struct Seen {
     pub databases: Option<Databases>,
     /// Whether it is a simulation of patience, pins and promises.
     pub is_patient: bool,
+    /// Whether the primary of that simulation has a fence.
+    pub is_fenced: bool,
+    /// The fences of a simulation with data.
+    pub fences: Option<Fences>,
     /// Whether it is a simulation of a gray failure.
     pub is_gray: bool,
     /// In a simulation of a wrong clock, the commands that each member has yet to propose.

@@ -1,6 +1,7 @@
 //! One simulation from its seed: a federation grows, its clients ask, faults happen, all is
 //! repaired, and it comes to rest.
 
+mod absence;
 mod clocks;
 mod gray;
 mod happen;
@@ -26,6 +27,7 @@ use crate::{
     data,
     databases::{self, Databases},
     faults::{self, Machines},
+    fences::{Fences, Flaw},
     keys,
     member::{SimulatedMember, members, wall_clock},
     oracle::{Oracle, all_are_told_the_truth, one_acts, one_copy_each},
@@ -111,6 +113,7 @@ pub fn run_with_quorum(seed: u64, mutation: Option<Mutation>) -> Result<Report, 
     scene.with(|seen| {
         seen.volumes = Some(Volumes::default());
         seen.databases = Some(Databases::new(seed));
+        seen.fences = Some(Fences::new(seed, None));
     });
     simulate(seed, mutation, scene)
 }
@@ -120,6 +123,20 @@ pub fn run_with_patience(seed: u64, mutation: Option<Mutation>) -> Result<Report
     let scene = Scene::default();
     scene.with(|seen| {
         (seen.volumes, seen.is_patient, seen.calm) = (Some(Volumes::default()), true, true);
+    });
+    simulate(seed, mutation, scene)
+}
+
+/// [`run_with_patience`] with a fenced primary whose operators are away.
+pub fn run_with_fences(
+    seed: u64,
+    mutation: Option<Mutation>,
+    flaw: Option<Flaw>,
+) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| {
+        (seen.volumes, seen.is_patient, seen.calm) = (Some(Volumes::default()), true, true);
+        (seen.is_fenced, seen.fences) = (true, Some(Fences::new(seed, flaw)));
     });
     simulate(seed, mutation, scene)
 }
@@ -387,11 +404,18 @@ impl Simulation<'_> {
         self.scene
             .with(|seen| seen.volumes.as_mut().map(|it| it.read_bounds(&states)));
         self.oracle.look(states)?;
-        let oracle = &mut self.oracle;
+        let (oracle, operators) = (&mut self.oracle, &self.operators);
         self.scene.with(|seen| {
             oracle.look_at_terms(seen, now)?;
             let clusters = seen.clusters.values_mut();
             clusters.for_each(|cluster| cluster.step(now));
+            if let Some(fences) = &mut seen.fences {
+                let machines = seen
+                    .running
+                    .keys()
+                    .map(|it| (it.clone(), operators[it].name.clone()));
+                fences.step(&mut seen.clusters, &machines.collect::<Vec<_>>());
+            }
             one_copy_each(seen)?;
             one_acts(seen)?;
             if let Some(volumes) = &mut seen.volumes {

@@ -13,6 +13,7 @@ use std::{
 
 use hanse_core::{
     data::DATA_LABEL,
+    fields,
     gateway::{Table, Tenant},
     id::WorkloadKey,
     reason::Reason,
@@ -58,10 +59,25 @@ pub(crate) fn mover_address(workload: &WorkloadKey) -> String {
 
 /// Creates a ready pod, unless it exists.
 pub(crate) fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: &str) {
-    let object = json!({"metadata": metadata, "spec": {"nodeName": "node-1", "containers": []}});
+    start_pod_with(store, pod, metadata, address, &[]);
+}
+
+/// The same with init containers that keep running.
+fn start_pod_with(
+    store: &mut Store,
+    pod: &Id,
+    metadata: &Value,
+    address: &str,
+    sidecars: &[Value],
+) {
+    let object = json!({"metadata": metadata, "spec": {"nodeName": "node-1", "containers": [], "initContainers": sidecars}});
+    let running: Vec<_> = sidecars
+        .iter()
+        .map(|it| json!({"name": it["name"], "state": {"running": {}}}))
+        .collect();
     if store.create(pod, object, &author(false)).is_ok() {
         let conditions = json!([{"type": "Ready", "status": "True"}]);
-        let status = json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions});
+        let status = json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions, "initContainerStatuses": running});
         let _ = store.merge(pod, &json!({"status": status}), &author(true));
     }
 }
@@ -287,11 +303,17 @@ impl Volumes {
             let template = &object["spec"]["template"];
             let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{}-1", deployment.name), "uid": "1"});
             let pod = id(store, "Pod", &deployment.namespace, &deployment.name);
-            start_pod(
+            let containers = fields::items(template, "/spec/initContainers");
+            let fences: Vec<_> = containers
+                .filter(|it| it["args"][0] == "fence")
+                .cloned()
+                .collect();
+            start_pod_with(
                 store,
                 &pod,
                 &json!({"labels": template["metadata"]["labels"], "ownerReferences": [owner]}),
                 &mover_address(&key),
+                &fences,
             );
             let place = (key, member.to_owned());
             let problem = self.by_place.entry(place.clone()).or_default().problem;
@@ -312,6 +334,7 @@ impl Volumes {
                         .parse()
                         .ok()
                 });
+                found.writer = found.writer.filter(|_| cluster.is_at_work(deployment));
             } else if template["spec"]["containers"][0]["args"][1] == "--role=primary" {
                 (found.serves, found.orders) = (true, orders(store, deployment));
                 if problem == Some(Problem::NotServed) {

@@ -61,6 +61,7 @@ fn a_seed_repeats_itself_in_every_mode_whatever_is_logged() {
         "--data",
         "--quorum",
         "--patience",
+        "--fences",
         "--hostile",
         "--rollout",
         "--gray",
@@ -250,6 +251,25 @@ fn three_hundred_seeds_have_two_writers_only_if_a_follower_forgets_its_promise()
     assert!(passed, "{said}");
     for guard in Mutation::OF_TENURES {
         assert_is_needed(guard, &["--patience"], 0..50);
+    }
+}
+
+#[test]
+#[ignore = "`.ci/run seeds` runs it"]
+fn a_fenced_primary_outlasts_its_operators_and_has_no_second_copy() {
+    let (passed, said) = simulate(&["--fences", "--seeds", "0..4"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn two_hundred_seeds_of_fences_have_two_writers_only_without_a_rule_of_the_promises() {
+    let (passed, said) = simulate(&["--fences", "--seeds", "4..204"]);
+    assert!(passed, "{said}");
+    assert_is_needed(Mutation::KeepPromise, &["--fences"], 0..100);
+    for flaw in ["promise-after-start", "old-promise"] {
+        let (passed, said) = simulate(&["--fences", "--seeds", "0..16", "--flaw", flaw]);
+        assert!(!passed && said.contains(" and on "), "{flaw}: {said}");
     }
 }
 

@@ -74,6 +74,14 @@ impl Simulation<'_> {
             Fault::FreeDisk(name) => self.operators[name].disk.take_writes(true),
             Fault::Serve(name, how) => self.operators[name].api.serve(*how),
             Fault::Revoke(name) => self.scene.with(|seen| seen.unwanted = Some(name.clone())),
+            Fault::CutGateway(name) | Fault::MendGateway(name) => {
+                let is_connected = matches!(fault, Fault::MendGateway(_));
+                self.scene.with(|seen| {
+                    seen.fences
+                        .as_mut()
+                        .map(|it| it.connect_gateway(name, is_connected))
+                });
+            }
             Fault::Slow(a, b, most) => {
                 let most = Duration::from_millis(*most);
                 self.sim

@@ -40,7 +40,10 @@ impl Simulation<'_> {
         self.until(GROWS_WITHIN, "protected", not_protected)?;
         self.until(GROWS_WITHIN, "at rest", rest::not_at_rest)?;
         let host = protected_host(&self.scene).unwrap_or_default();
-        let mut planned = if self.faults.chance(50) {
+        let mut planned = if self.scene.with(|seen| seen.is_fenced) {
+            self.remove_operators(&host)?;
+            self.gateway_cuts(self.sim.elapsed())
+        } else if self.faults.chance(50) {
             self.lose_the_quorum(&host)?
         } else {
             self.split_the_followers(&host)
