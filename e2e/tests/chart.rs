@@ -33,7 +33,7 @@ const WITHOUT_MONITORING: [&str; 2] = [
 const KINDS_OF_A_RELEASE: &str = "statefulset,deployment,poddisruptionbudget,service,serviceaccount,role,rolebinding,\
                                   networkpolicy,secret,clusterrole,clusterrolebinding,flowschema";
 
-const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
+const OBJECTS_OF_A_FOUNDER: [&str; 25] = [
     "statefulset.apps/hanse",
     "deployment.apps/hanse-gateway",
     "deployment.apps/hanse-standby",
@@ -42,6 +42,7 @@ const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
     "service/hanse-dns",
     "service/hanse-fence",
     "service/hanse-gateway",
+    "service/hanse-gateway-ip",
     "service/hanse-headless",
     "service/hanse-peer",
     "service/hanse-standby",

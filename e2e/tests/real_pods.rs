@@ -226,6 +226,20 @@ async fn everyday_events_restart_no_protected_application() -> Result<()> {
             harms[event]
         );
     }
+    for event in [
+        "operators_away_80s",
+        "all_operators_away_300s",
+        "cut_20s",
+        "egress_denied_20s",
+    ] {
+        for application in ["fenced", "files", "orders"] {
+            let harm = &harms[event][application];
+            assert!(
+                !harm.restarted && harm.lost_writes == 0,
+                "{event}, {application}: {harm:?}"
+            );
+        }
+    }
     let unattended = &harms["operators_away_80s"];
     assert!(
         !unattended["twin"].restarted && unattended.values().all(|harm| harm.lost_writes == 0),

@@ -12,10 +12,17 @@ pub(crate) struct Arguments {
     /// Print one JSON object.
     #[arg(long)]
     json: bool,
+    /// Run only this event, such as `cut_20s`. May be repeated.
+    #[arg(long)]
+    only: Vec<String>,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
-    let outcomes = Box::pin(harm::run()).await?;
+    let outcomes = if arguments.only.is_empty() {
+        Box::pin(harm::run()).await?
+    } else {
+        Box::pin(harm::run_only(&arguments.only)).await?
+    };
     let text = if arguments.json {
         serde_json::to_string(&outcomes)? + "\n"
     } else {

@@ -10,7 +10,7 @@ use super::{Drill, HOME, MEMBERS};
 use crate::condition::await_condition;
 
 pub(super) const VOTER: &str = "statefulset/hanse";
-const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
+pub(super) const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
 
 /// The API server of a cluster that has just booted can time out for three minutes while all
 /// clusters share two cores.
@@ -27,11 +27,13 @@ pub(super) enum Disruption {
     Cut(u64),
     /// The two other clusters get a tag of Hanse that does not exist.
     TypoElsewhere(u64),
-    /// No pod reaches the operators, as under a `NetworkPolicy` that denies egress.
+    /// No pod reaches the operators, as under a `NetworkPolicy` that admits only the gateway.
     EgressDenied(u64),
     /// Both operators are away while the workloads are pinned.
     Maintenance(u64),
     OperatorsAway(u64),
+    /// No cluster has an operator, as with a release that crashes.
+    AllOperatorsAway(u64),
 }
 
 impl Drill {
@@ -43,7 +45,14 @@ impl Drill {
             }
             Disruption::Cut(seconds) => self.drop_packets(member, "--ports 7443", seconds).await,
             Disruption::EgressDenied(seconds) => {
-                self.drop_packets(member, "--dports 7444", seconds).await
+                let gateways = "kubectl -n hanse-system get pods -l hanse.dev/gateway -o jsonpath='{.items[*].status.podIP}' | tr ' ' ,";
+                let gateways = self.shell(member, gateways).await?;
+                let rule = format!("PREROUTING -t raw -p tcp -d {} -j ACCEPT", gateways.trim());
+                self.shell(member, &format!("iptables -I {rule}")).await?;
+                self.drop_packets(member, "--dports 7444", seconds).await?;
+                self.shell(member, &format!("iptables -D {rule}"))
+                    .await
+                    .map(drop)
             }
             Disruption::VoterEvicted => {
                 self.shell(member, "kubectl -n hanse-system delete pod hanse-0")
@@ -66,12 +75,16 @@ impl Drill {
                 self.for_each_single("unpin").await
             }
             Disruption::OperatorsAway(seconds) => self.scale_down(member, OPERATORS, seconds).await,
+            Disruption::AllOperatorsAway(seconds) => {
+                let absences = MEMBERS.map(|member| self.scale_down(member, OPERATORS, seconds));
+                try_join_all(absences).await.map(drop)
+            }
         }
     }
 
     async fn drop_packets(&self, member: &str, ports: &str, seconds: u64) -> Result<()> {
         let rule = format!("PREROUTING -t raw -p tcp -m multiport {ports} -j DROP");
-        let script = format!("iptables -I {rule}; sleep {seconds}; iptables -D {rule}");
+        let script = format!("iptables -A {rule}; sleep {seconds}; iptables -D {rule}");
         self.shell(member, &script).await.map(drop)
     }
 
@@ -92,8 +105,13 @@ impl Drill {
 
     pub(super) async fn scale_down(&self, member: &str, objects: &str, seconds: u64) -> Result<()> {
         let scale = format!("kubectl -n hanse-system scale {objects} --replicas");
-        self.shell(member, &format!("{scale}=0; sleep {seconds}; {scale}=1"))
-            .await?;
+        self.shell(member, &format!("{scale}=0")).await?;
+        // One command may take four minutes at most.
+        for second in (0..seconds).step_by(60) {
+            let sleep = format!("sleep {}", (seconds - second).min(60));
+            self.shell(member, &sleep).await?;
+        }
+        self.shell(member, &format!("{scale}=1")).await?;
         self.await_operators(member).await
     }
 

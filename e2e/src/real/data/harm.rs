@@ -50,7 +50,7 @@ const REMOTE: &str = "bergen";
 /// The clients write for this long after an event, so that a late stop counts too.
 const AFTERMATH_MS: u64 = 8_000;
 
-const EVENTS: [(&str, Event); 14] = [
+const EVENTS: [(&str, Event); 17] = [
     ("node_drain", Event::NodeDrain),
     (
         "api_server_away_40s",
@@ -82,7 +82,13 @@ const EVENTS: [(&str, Event); 14] = [
         "operators_away_80s",
         Event::Common(Disruption::OperatorsAway(80)),
     ),
+    (
+        "all_operators_away_300s",
+        Event::Common(Disruption::AllOperatorsAway(300)),
+    ),
+    ("operators_away_pods_die", Event::UnattendedPodDeath(30)),
     ("partition_75s", Event::Partition(75)),
+    ("operators_away_power_loss", Event::UnattendedPowerLoss(30)),
 ];
 
 /// The cost of one event for one application.
@@ -109,6 +115,23 @@ struct Bench {
     harms: Harms,
     /// The database has a client in [`REMOTE`] until its owner leaves Hanse.
     has_remote_client: bool,
+}
+
+/// Runs the events with these names, of those events that begin and end with three healthy clusters.
+pub async fn run_only(names: &[String]) -> Result<Harms> {
+    let known = EVENTS.map(|(name, _)| name);
+    let find = |name: &String| {
+        let event = EVENTS.into_iter().find(|(known, _)| known == name);
+        event.with_context(|| format!("'{name}' is none of {}", known.join(", ")))
+    };
+    let events: Vec<_> = names.iter().map(find).collect::<Result<_>>()?;
+    let mut bench = Box::pin(Bench::start()).await?;
+    for (name, event) in events {
+        bench.endure(name, event).await?;
+        bench.settle(HOME).await?;
+    }
+    bench.drill.fleet.end().await?;
+    Ok(bench.harms)
 }
 
 /// Runs all events.

@@ -148,14 +148,23 @@ impl Administrator {
         Ok(())
     }
 
-    /// Fenced applications stop meanwhile, so only the rule that a `Single` never runs twice is
-    /// judged.
+    /// Each application with data has to run on in the first cluster.
     async fn remove_operators(&mut self) -> Result<()> {
-        let seconds = ABSENCE.as_secs();
-        let script = format!("{OPERATORS} --replicas=0; sleep {seconds}; {OPERATORS} --replicas=1");
-        self.announce(&format!("in {HOME}: {script}"));
+        let hit = self.await_protection(HOME).await?;
+        let leave = format!("{OPERATORS} --replicas=0; sleep {}", ABSENCE.as_secs());
+        self.announce(&format!("in {HOME}: {leave}"));
         let since_ms = now_ms()?;
-        self.fleet.machine(HOME)?.shell(&script).await?;
+        self.fleet.machine(HOME)?.shell(&leave).await?;
+        self.on_each(async |release, fleet| {
+            if hit.contains(&release.name) && release.shape.has_data() {
+                release.check_unattended(fleet).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        let come_back = format!("{OPERATORS} --replicas=1");
+        self.announce(&format!("in {HOME}: {come_back}"));
+        self.fleet.machine(HOME)?.shell(&come_back).await?;
         self.await_check(HOME).await?;
         self.on_each(async |release, fleet| release.note_losses(fleet, HOME, since_ms).await)
             .await
@@ -214,6 +223,23 @@ impl Release {
         let mut secrets = self.objects(fleet, self.follower(), "secrets").await?;
         secrets.retain(|secret| secret["type"] == "helm.sh/release.v1");
         Ok(secrets.iter().map(|it| name_of(it).to_owned()).collect())
+    }
+
+    /// The application runs in the first cluster. If it runs on promises, the owner's other cluster
+    /// says so.
+    async fn check_unattended(&self, fleet: &RealFleet) -> Result<()> {
+        let namespace = self.namespace_in(HOME);
+        let servers = self.all_servers(fleet, HOME, &namespace).await;
+        servers.context("Service")?;
+        if self.shape.is_fenced && !self.is_pinned {
+            let status = &self.workload_in(fleet, OWN_FOLLOWER).await?["status"];
+            let mut conditions = status["conditions"].as_array().into_iter().flatten();
+            ensure!(
+                conditions.any(|row| row["reason"] == "OperatorsAway"),
+                "Truth: {OWN_FOLLOWER} does not say that the operators are away: {status}"
+            );
+        }
+        Ok(())
     }
 
     /// The application comes up in its other member with its data, unless it is pinned.

@@ -3,9 +3,10 @@
 use anyhow::{Result, ensure};
 
 use super::Bench;
+use crate::condition::{SOON, await_condition};
 use crate::real::data::{
     HOME, MEMBERS,
-    disruptions::{Disruption, VOTER},
+    disruptions::{Disruption, OPERATORS, VOTER},
 };
 
 pub(super) const VOTERS: &str = "kubectl get federation hanse -o jsonpath='{.status.voters[*]}'";
@@ -27,6 +28,10 @@ pub(super) enum Event {
     PowerLoss(&'static str),
     /// In whichever of two clusters it runs.
     OnlyVoterAway(u64),
+    /// Both operators are away, and after this time the cluster loses power.
+    UnattendedPowerLoss(u64),
+    /// Both operators are away, and after this time the fenced file servers die.
+    UnattendedPodDeath(u64),
 }
 
 impl Bench {
@@ -47,11 +52,64 @@ impl Bench {
                 self.drill.connect(HOME, true).await
             }
             Event::PowerLoss(member) => self.drill.fleet.power_off(member).await,
+            Event::UnattendedPowerLoss(seconds) => {
+                self.remove_operators(seconds).await?;
+                self.drill.fleet.power_off(HOME).await?;
+                self.await_failover().await?;
+                self.drill.fleet.power_on(HOME).await?;
+                self.return_operators().await
+            }
+            Event::UnattendedPodDeath(seconds) => {
+                self.remove_operators(seconds).await?;
+                self.drill
+                    .shell(HOME, "kubectl -n shop delete pod files-0 fenced-0")
+                    .await?;
+                self.await_failover().await?;
+                self.return_operators().await
+            }
             Event::OnlyVoterAway(seconds) => {
                 let voter = self.drill.shell(HOME, VOTERS).await?;
                 self.drill.scale_down(voter.trim(), VOTER, seconds).await
             }
         }
+    }
+
+    async fn remove_operators(&self, seconds: u64) -> Result<()> {
+        let script =
+            format!("kubectl -n hanse-system scale {OPERATORS} --replicas=0; sleep {seconds}");
+        self.drill.shell(HOME, &script).await.map(drop)
+    }
+
+    async fn return_operators(&self) -> Result<()> {
+        let scale = format!("kubectl -n hanse-system scale {OPERATORS} --replicas=1");
+        self.drill.retry(HOME, &scale).await?;
+        self.drill.await_operators(HOME).await
+    }
+
+    /// Waits until both fenced file servers are ready in other clusters.
+    async fn await_failover(&self) -> Result<()> {
+        let ready = "kubectl get statefulsets -A -o jsonpath='{.items[?(@.status.readyReplicas==1)].metadata.name}'";
+        await_condition("the fenced file servers fail over", SOON, async || {
+            let mut names = Vec::new();
+            for member in MEMBERS.into_iter().filter(|member| *member != HOME) {
+                names.extend(
+                    self.drill
+                        .shell(member, ready)
+                        .await?
+                        .split_whitespace()
+                        .map(str::to_owned),
+                );
+            }
+            ensure!(
+                ["files", "fenced"]
+                    .iter()
+                    .all(|name| names.iter().any(|it| it == name)),
+                "{names:?} are ready"
+            );
+            Ok(())
+        })
+        .await?;
+        Ok(())
     }
 
     async fn drain_both_nodes(&mut self) -> Result<()> {
