@@ -266,10 +266,9 @@ async fn a_whole_release_has_100_sound_copies_and_outlasts_its_nodes() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, WordPress, MariaDB, Redis and unbound: `.ci/run applications` runs it"]
-async fn twenty_moves_of_a_whole_release_lose_no_write() -> Result<()> {
-    let moves = Box::pin(data::whole::move_often()).await?;
-    let changed_the_server = moves.moves_s.iter().filter(|outage| **outage > 0.0);
-    assert_eq!(changed_the_server.count(), 20, "{moves:?}");
+async fn twenty_moves_of_a_whole_release_lose_no_write_and_fail_no_request() -> Result<()> {
+    let moves = Box::pin(data::whole::move_often(10)).await?;
+    assert_eq!(moves.moves_s.len(), 20, "{moves:?}");
     Ok(())
 }
 

@@ -24,7 +24,10 @@ func writeEvery(usual time.Duration) time.Duration {
 	return usual
 }
 
-const writeTimeout = 2 * time.Second
+// The variable WAIT_FOR makes a client wait that long for each answer, such as 60s, and print each request that fails.
+var waitFor, _ = time.ParseDuration(os.Getenv("WAIT_FOR"))
+
+var writeTimeout = max(2*time.Second, waitFor)
 
 // The server reads each file for a list, and a long story writes more than ten thousand files.
 const listTimeout = 30 * time.Second
@@ -58,6 +61,9 @@ func open(kind, address string) store {
 	}
 	return func(id string) (string, error) {
 		client := &http.Client{Timeout: writeTimeout}
+		if waitFor > 0 {
+			client.Transport = &http.Transport{DisableKeepAlives: true}
+		}
 		if id == "" {
 			client.Timeout = listTimeout
 		}
@@ -78,6 +84,8 @@ func write(to store, pause func()) {
 		if reply, err := to(id); err == nil {
 			fmt.Println("acknowledged", id, reply, time.Now().UnixMilli())
 			lastError = ""
+		} else if waitFor > 0 {
+			fmt.Printf("unanswered %s %d %.200q\n", id, time.Now().UnixMilli(), err)
 		} else if err.Error() != lastError {
 			lastError = err.Error()
 			log.Print(err)

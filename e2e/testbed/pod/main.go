@@ -89,6 +89,7 @@ func chosenStore(arguments []string) store {
 		if len(arguments) > 2 {
 			client = clientOf(resolverAt(arguments[2]))
 		}
+		client.Timeout = max(client.Timeout, waitFor)
 		if arguments[0] == "shop" {
 			return openShop(client, arguments[1])
 		}

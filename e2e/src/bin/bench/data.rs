@@ -38,6 +38,9 @@ pub(crate) struct Arguments {
     /// the planned moves of the blog.
     #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED, LARGE, COMMITS, BLOG_MOVES], conflicts_with = "copies_only")]
     only: Option<String>,
+    /// How often the blog moves there and back.
+    #[arg(long, default_value_t = 10)]
+    round_trips: usize,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
@@ -74,7 +77,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     if is_asked(BLOG_MOVES) {
         figures.insert(
             BLOG_MOVES.into(),
-            json!(Box::pin(data::whole::move_often()).await?),
+            json!(Box::pin(data::whole::move_often(arguments.round_trips)).await?),
         );
     }
     if is_asked(PAUSED) {

@@ -190,11 +190,20 @@ pub(super) async fn start_client_every(
     store: Store,
     pause: &str,
 ) -> Result<Process> {
+    start_client_with(fleet, store, &[("WRITE_EVERY", pause)]).await
+}
+
+/// The same with these environment variables.
+pub(super) async fn start_client_with(
+    fleet: &RealFleet,
+    store: Store,
+    variables: &[(&str, &str)],
+) -> Result<Process> {
     let (mut command, testbed) = (
         client(fleet, "write", store).await?,
         Testbed::ready().await?,
     );
-    command.env("WRITE_EVERY", pause);
+    command.envs(variables.iter().copied());
     Ok(Process::spawn(
         "the client",
         command,

@@ -2,6 +2,8 @@
 //! a whole Helm release: the blog with two web pods and its database on the other node, a Redis of
 //! three pods, a `CronJob` and a Role, in a namespace that enforces `Restricted`.
 
+mod moves;
+
 use std::{
     fs,
     io::{self, Write as _},
@@ -10,15 +12,13 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
-use serde::Serialize;
 use serde_json::Value;
 use tokio::process::Command;
 
+pub use self::moves::{Moves, move_often};
 use super::{
-    BLOG, Clients, Drill, HOME, Outcomes, PASSWORD_FILE, as_of,
+    BLOG, Clients, Drill, HOME, Outcomes, PASSWORD_FILE,
     blog::{DATABASE_CLAIM, script},
-    copy_in,
-    moves::MOVES,
     shop::{self, CUSTOMER},
     source::{GUIDE, SOURCE, install_with_a_witness},
 };
@@ -52,6 +52,14 @@ const MOVERS: &str = "kubectl -n shop get pods -l hanse.dev/data -o jsonpath='{r
 /// Starts the clusters, and protects the release. The servers outside the clusters end when they
 /// are dropped.
 pub(super) async fn open(name: &str) -> Result<(Drill, (Process, [Process; 2]))> {
+    let (drill, servers) = Box::pin(open_as_federated(name)).await?;
+    let fixed = r#"kubectl -n shop patch fwl blog --type=merge -p '{"spec": {"data": {"interval": "5s", "maxLoss": "2m"}}}'"#;
+    drill.shell(SOURCE, fixed).await?;
+    Ok((drill, servers))
+}
+
+/// The same with the automatic interval that `federate` writes.
+async fn open_as_federated(name: &str) -> Result<(Drill, (Process, [Process; 2]))> {
     let images = workspace::target_dir().join("testbed/blog");
     script("build.sh", &images).await?;
     let members = [SOURCE, HOME];
@@ -90,44 +98,6 @@ pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
     Ok(drill.outcomes)
 }
 
-/// The seconds without a write.
-#[derive(Debug, Serialize)]
-#[non_exhaustive]
-pub struct Moves {
-    /// All pods of the application are deleted, and start again in the same cluster.
-    pub restart_s: f64,
-    /// Each planned move to the other cluster.
-    pub moves_s: Vec<f64>,
-}
-
-/// Restarts the release under writes, and then moves it [`MOVES`] times. Fails if an acknowledged
-/// write is lost.
-pub async fn move_often() -> Result<Moves> {
-    let (mut drill, _servers) = Box::pin(open("whole")).await?;
-    let client = shop::start_client(&drill.fleet, BLOG).await?;
-    drill.await_clients(&[CUSTOMER]).await?;
-    drill.await_pulled_images().await?;
-    drill
-        .shell(SOURCE, &APPLICATION.replace(" get ", " delete "))
-        .await?;
-    let restart_s = drill.outage_of("restart", SOURCE, HOME).await?;
-    let mut moves_s = Vec::new();
-    for (to, from) in [(HOME, SOURCE), (SOURCE, HOME)]
-        .into_iter()
-        .cycle()
-        .take(MOVES)
-    {
-        let promote = format!("kubectl hanse promote shop/blog {to} --yes");
-        drill.shell(HOME, &promote).await?;
-        moves_s.push(drill.outage_of("move", to, from).await?);
-    }
-    drill.show(HOME, "kubectl hanse outages --steps").await?;
-    drill.check_tables(SOURCE).await?;
-    drop(client);
-    drill.fleet.end().await?;
-    Ok(Moves { restart_s, moves_s })
-}
-
 /// The counter in a copy of a Redis directory, as Redis reads it.
 async fn counter_in(directory: &Path) -> Result<u64> {
     let open = "redis-server --dir . --appendonly yes --save '' --port 0 --unixsocket socket >log & trap 'kill $!' EXIT
@@ -144,35 +114,6 @@ async fn counter_in(directory: &Path) -> Result<u64> {
 }
 
 impl Drill {
-    /// Returns the seconds in which the release took no write, once the follower has a copy from
-    /// after that gap. Without such a copy, the next `promote --yes` would accept a loss.
-    async fn outage_of(
-        &mut self,
-        event: &'static str,
-        primary: &str,
-        follower: &str,
-    ) -> Result<f64> {
-        self.await_copies_of(primary, PODS, &[follower], "Current")
-            .await?;
-        self.judge(event, &[CUSTOMER], None).await?;
-        let served = Timestamp::now();
-        await_condition("the follower has a new copy", SOON, async || {
-            let status = self.status(BLOG).await?;
-            ensure!(
-                as_of(copy_in(&status, follower)?)? > served && status["ready"] == PODS,
-                "{status}"
-            );
-            Ok(())
-        })
-        .await?;
-        self.shell(
-            HOME,
-            "kubectl -n shop wait fwl blog --for=condition=Protected --timeout=2m",
-        )
-        .await?;
-        Ok(self.outcomes[BLOG.name][event].outage_s)
-    }
-
     async fn protect_the_release(&self) -> Result<()> {
         let root = workspace::root();
         let install = format!(
@@ -197,9 +138,7 @@ impl Drill {
         ensure!(!printed.contains("Obstacles"), "{printed}");
         let status = self.shell(HOME, "kubectl hanse status --wait").await?;
         ensure!(status.starts_with("SAFE"), "{status}");
-        self.ensure_fences_and_two_nodes(SOURCE).await?;
-        let faster = r#"kubectl -n shop patch fwl blog --type=merge -p '{"spec": {"data": {"interval": "5s", "maxLoss": "2m"}}}'"#;
-        self.shell(SOURCE, faster).await.map(drop)
+        self.ensure_fences_and_two_nodes(SOURCE).await
     }
 
     /// The follower's kubelets have been asked for each image, and the Jobs are gone again.

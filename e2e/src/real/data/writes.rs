@@ -60,6 +60,8 @@ pub(super) struct Writes {
     /// The last write that an earlier event has judged.
     pub(super) judged_ms: u64,
     known_losses: BTreeSet<String>,
+    /// The requests that have failed although their client waits, each with its error.
+    pub(super) unanswered: BTreeSet<String>,
 }
 
 pub(super) fn now_ms() -> Result<u64> {
@@ -93,6 +95,7 @@ impl Writes {
             by_id: BTreeMap::new(),
             judged_ms: 0,
             known_losses: BTreeSet::new(),
+            unanswered: BTreeSet::new(),
         }
     }
 
@@ -117,6 +120,11 @@ impl Writes {
         let text = fs::read_to_string(log)?;
         self.by_id
             .extend(text.split_inclusive('\n').filter_map(parse));
+        let whole = text
+            .split_inclusive('\n')
+            .filter_map(|line| line.strip_suffix('\n'));
+        let failed = whole.filter_map(|line| Some(line.split_once("unanswered ")?.1.to_owned()));
+        self.unanswered.extend(failed);
         Ok(())
     }
 
@@ -153,11 +161,13 @@ impl Writes {
 
     /// The longest time without an acknowledged write that ended after `since_ms`, in seconds.
     pub(super) fn longest_gap_s(&self, since_ms: u64) -> f64 {
-        let mut times: Vec<_> = self
-            .by_id
-            .values()
-            .map(|write| write.acknowledged_ms)
-            .collect();
+        self.longest_gap_of("", since_ms)
+    }
+
+    /// The same for the client whose name begins with `client`.
+    pub(super) fn longest_gap_of(&self, client: &str, since_ms: u64) -> f64 {
+        let own = self.by_id.iter().filter(|(id, _)| id.starts_with(client));
+        let mut times: Vec<_> = own.map(|(_, write)| write.acknowledged_ms).collect();
         times.sort_unstable();
         let recent = times.windows(2).filter(|pair| pair[1] > since_ms);
         seconds(
