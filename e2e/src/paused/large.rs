@@ -2,9 +2,11 @@
 //! XFS. It needs root and 25 GB of disk.
 
 use std::{
+    error::Error,
     fs,
     io::{self, Write as _},
     path::{Path, PathBuf},
+    str::FromStr,
     time::{Duration, Instant},
 };
 
@@ -49,6 +51,8 @@ awk '/^Total bytes/ { sum += $4 } END { printf "%.0f", sum }'"#;
 
 /// The rows of each table in a database of one gigabyte.
 const ROWS_OF_A_GIGABYTE: u32 = 500_000;
+
+const AUTOMATIC_COPIES: u32 = 3;
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -103,11 +107,16 @@ impl Copier {
     }
 
     async fn transferred(&self) -> Result<f64> {
+        self.gauge("hanse_copy_transferred_bytes").await
+    }
+
+    async fn gauge<T: FromStr<Err: Error + Send + Sync + 'static>>(&self, name: &str) -> Result<T> {
         let metrics = request(self.status, "GET /metrics").await?;
-        let bytes = metrics
-            .lines()
-            .find_map(|line| line.strip_prefix("hanse_copy_transferred_bytes "));
-        Ok(bytes.context("no bytes")?.parse()?)
+        let value = metrics.lines().find_map(|line| line.strip_prefix(name));
+        Ok(value
+            .with_context(|| format!("no {name}"))?
+            .trim()
+            .parse()?)
     }
 }
 
@@ -123,7 +132,7 @@ impl Site {
     async fn shell(&self, script: &str) -> Result<String> {
         let mut command = Command::new("bash");
         let output = timeout(
-            20 * MINUTE,
+            40 * MINUTE,
             command
                 .args(["-c", &self.script(script)])
                 .kill_on_drop(true)
@@ -147,6 +156,22 @@ impl Site {
     async fn copy_under_load(&self, copier: &Copier) -> Result<(f64, [f64; 2])> {
         self.shell("load --time=3 run").await?;
         tokio::try_join!(self.load(1), copier.copy())
+    }
+
+    /// The load at the automatic interval, over [`AUTOMATIC_COPIES`] copies. The movers have timed
+    /// the copies so far, so the interval has settled after one further period.
+    async fn load_at_automatic_interval(&self, copier: &Copier) -> Result<Value> {
+        fs::write(self.work.join("auto"), u32::MAX.to_string())?;
+        self.copy_under_load(copier).await?;
+        let minutes_of = async |copies: u32| {
+            let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
+            anyhow::Ok((copies * interval).div_ceil(60))
+        };
+        self.load(minutes_of(1).await?).await?;
+        let minutes = minutes_of(AUTOMATIC_COPIES).await?;
+        let transactions = self.load(minutes).await?;
+        let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
+        Ok(json!({"transactions_per_s": transactions, "minutes": minutes, "interval_s": interval}))
     }
 
     /// The work directory is taken to be on ext4.
@@ -205,6 +230,12 @@ impl Site {
         );
         self.shell(OPEN).await.context("the copy does not open")?;
 
+        let automatic = self.load_at_automatic_interval(&copier).await?;
+        let peaks = json!({"primary": peak_mib(&primary)?, "follower": peak_mib(&follower)?});
+        drop(follower);
+        fs::remove_file(self.work.join("auto"))?;
+        let alone_afterwards = self.load(2).await?;
+
         let read = "cat $data/ib* $data/test/*.ibd >/dev/null";
         self.shell(read).await?;
         let began = Instant::now();
@@ -214,10 +245,10 @@ impl Site {
         self.shell("sql data SHUTDOWN; while [ -e data.socket ]; do sleep 0.2; done")
             .await?;
         Ok(json!({
-            "transactions_per_s": {"alone": alone, "copied": copied}, "pauses_s": [first_pause, pause], "read_s": read_seconds,
+            "transactions_per_s": {"alone": [alone, alone_afterwards], "copied": copied}, "automatic": automatic, "pauses_s": [first_pause, pause], "read_s": read_seconds,
             "first_copy_s": first_seconds, "copy_s": seconds,
             "sent_mb": {"hanse": (sent / 1e6).round(), "rsync": (rsync / 1e6).round()},
-            "peak_mib": {"primary": peak_mib(&primary)?, "follower": peak_mib(&follower)?},
+            "peak_mib": peaks,
         }))
     }
 }

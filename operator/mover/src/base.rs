@@ -7,6 +7,7 @@ pub(crate) mod identity;
 pub(crate) mod mode;
 pub(crate) mod older;
 pub(crate) mod orders;
+pub(crate) mod pace;
 pub(crate) mod problem;
 pub(crate) mod role;
 pub(crate) mod xattrs;

@@ -16,7 +16,7 @@ use self::{
     apply::Memory,
     loan::Pin,
     siblings::{Siblings, Verdict},
-    transfer::transfer,
+    transfer::{Meter, transfer},
 };
 use crate::{
     Paths,
@@ -48,8 +48,7 @@ pub struct Follower {
     /// Whether this process has tried to put the files of a former primary into the store.
     has_seeded: bool,
     memory: Memory,
-    /// The bytes that this process has exchanged with primaries.
-    pub(crate) transferred: u64,
+    pub(crate) meter: Meter,
     pub(crate) pin: Arc<Pin>,
 }
 
@@ -67,7 +66,7 @@ impl Follower {
             has_inspected: false,
             has_seeded: false,
             memory: Memory::default(),
-            transferred: 0,
+            meter: Meter::default(),
             pin: Arc::default(),
         })
     }
@@ -114,7 +113,7 @@ impl Follower {
                 &self.paths,
                 is_last,
                 round,
-                &mut self.transferred,
+                &mut self.meter,
             )
         })
     }
@@ -124,6 +123,7 @@ impl Follower {
         let step = self
             .stage(round)
             .inspect_err(|error| siblings.fail(round.id, error))?;
+        siblings.note_cost(self.meter.costs.cost());
         siblings.reach(round.id, step);
         self.settle(siblings)
     }

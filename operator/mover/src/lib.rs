@@ -111,7 +111,7 @@ pub fn await_volumes(paths: &Paths) {
             tracing::warn!(problem, "the application waits");
             logged = problem;
         }
-        thread::sleep(schedule::CHECK_EVERY);
+        thread::sleep(role::LOOK_EVERY);
     }
 }
 

@@ -32,7 +32,7 @@ use crate::{
         reuse::{Baselines, Reuse},
         scan::{Scan, Scanned},
     },
-    base::{gaps::Gaps, identity::Position, orders, problem},
+    base::{gaps::Gaps, identity::Position, orders, pace, problem},
     files::{fingerprints::Fingerprints, volume},
     follower::siblings::{RoundParticipant, Siblings},
     store::{archive, state::RoundStep},
@@ -202,6 +202,7 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
     let complete = Call::Complete {
         snapshot: made.snapshot,
         position: Some(position),
+        spent: pace::spent(),
     };
     Ok((complete, gaps))
 }

@@ -14,7 +14,7 @@ use twox_hash::XxHash3_64;
 
 use crate::{
     Cause, Follower, Paths, Primary,
-    base::{gaps::Gaps, orders, problem},
+    base::{gaps::Gaps, orders, pace, problem},
     follower::{
         overwrite::AwaitsOwner,
         rewind::{self, Rewind},
@@ -143,7 +143,7 @@ fn copy(
 pub(crate) fn follow(
     mut follower: Follower,
     siblings: Option<&Siblings>,
-    interval: Duration,
+    fixed_interval: Duration,
     requests: &Receiver<()>,
     status: &Mutex<Status>,
 ) -> ! {
@@ -166,6 +166,9 @@ pub(crate) fn follow(
         if siblings.is_some_and(|siblings| !siblings.is_first()) && !follower.has_staged() {
             continue;
         }
+        let took = outcome.is_ok().then(|| start.elapsed());
+        let interval =
+            automatic_interval(&follower, siblings, took, status).unwrap_or(fixed_interval);
         let mut rest = interval.saturating_sub(start.elapsed());
         if orders::pauses(&follower.paths) {
             rest = rest.min(until_common_start(
@@ -201,6 +204,25 @@ pub(crate) fn follow(
         await_turn(&follower, wait, requests, status);
         thread::sleep(MIN_SPACING.saturating_sub(start.elapsed()));
     }
+}
+
+/// Chooses and publishes the automatic interval; `None` if the interval is fixed. `took` is the
+/// duration of the last copy, unless that copy has failed.
+fn automatic_interval(
+    follower: &Follower,
+    siblings: Option<&Siblings>,
+    took: Option<Duration>,
+    status: &Mutex<Status>,
+) -> Option<Duration> {
+    let last_duration = status.lock().pace.map(|(_, duration)| duration);
+    let chosen = orders::longest_age(&follower.paths).map(|longest_age| {
+        let of_siblings = siblings.map_or(Duration::ZERO, Siblings::highest_cost);
+        let cost = follower.meter.costs.cost().max(of_siblings);
+        let duration = took.or(last_duration).unwrap_or_default();
+        (pace::interval(cost, duration, longest_age), duration)
+    });
+    status.lock().pace = chosen;
+    chosen.map(|(interval, _)| interval)
 }
 
 /// The time until all followers of `source` begin their next copy, so that one pause serves them
@@ -249,7 +271,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             status.age = as_of.map(Age::since);
         }
         status.list_copies(follower.state());
-        status.transferred = follower.transferred;
+        status.transferred = follower.meter.transferred;
         status.is_busy = error.is_some_and(anyhow::Error::is::<problem::NoMoment>)
             || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {

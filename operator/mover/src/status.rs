@@ -78,6 +78,8 @@ pub(crate) struct Status {
     pub withdrawn: Vec<Withdrawn>,
     /// The bytes of all copies so far, in both directions.
     pub transferred: u64,
+    /// The automatic interval, and the time that the last copy took.
+    pub pace: Option<(Duration, Duration)>,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
     pub trigger: Option<SyncSender<()>>,
     /// The orders of a primary that copies from snapshots.
@@ -211,6 +213,20 @@ pub(crate) fn metrics(status: &Status) -> String {
             "hanse_copy_transferred_bytes",
             help,
             format!(" {}", status.transferred),
+        );
+    }
+    if let Some((interval, duration)) = status.pace {
+        let help = "The automatic time between two copies.";
+        gauge(
+            "hanse_copy_interval_seconds",
+            help,
+            format!(" {}", interval.as_secs()),
+        );
+        let help = "The time that the last copy at an automatic interval took.";
+        gauge(
+            "hanse_copy_duration_seconds",
+            help,
+            format!(" {:.3}", duration.as_secs_f64()),
         );
     }
     if let Some(epoch) = status.handover {

@@ -18,6 +18,7 @@ const REMOVAL_KEPT_FOR: Duration = Duration::from_hours(24 * 7);
 /// have chosen the copy for a rewind whose order has not arrived yet.
 const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
 
+const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;
 
 /// The retention rules of `data.keep`.
@@ -27,6 +28,8 @@ pub(crate) struct Retention {
     pub last: usize,
     pub hourly: usize,
     pub daily: usize,
+    /// Whether `last` keeps one copy of each minute, because the interval is automatic.
+    pub is_spaced: bool,
 }
 
 /// Why a copy is kept.
@@ -86,8 +89,13 @@ pub(crate) fn seconds(time: SystemTime) -> u64 {
 /// Drops the copies that no rule keeps. `older` has the oldest copy first, and `now` is in seconds
 /// since 1970.
 pub(crate) fn thin_out(older: &mut Vec<Older>, retention: Retention, now: u64) {
-    let mut last = retention.last;
+    let (mut last, minutes) = if retention.is_spaced {
+        (0, retention.last)
+    } else {
+        (retention.last, 0)
+    };
     let mut periods = [
+        (MINUTE, minutes, None),
         (HOUR, retention.hourly, None),
         (24 * HOUR, retention.daily, None),
     ];

@@ -43,6 +43,15 @@ pub(crate) fn volume_bytes(paths: &Paths) -> Option<u64> {
     read(paths, "bytes")?.trim().parse().ok()
 }
 
+/// The age that an automatic interval may let a copy reach; `None` with a fixed interval.
+pub(crate) fn longest_age(paths: &Paths) -> Option<Duration> {
+    read(paths, "auto")?
+        .trim()
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+}
+
 /// Whether the application is paused for each copy.
 pub(crate) fn pauses(paths: &Paths) -> bool {
     read(paths, "pause").is_some()
@@ -66,7 +75,10 @@ pub(crate) fn replaced(paths: &Paths) -> Option<SystemTime> {
 pub(crate) fn retention(paths: &Paths) -> Result<Retention> {
     match fs::read(paths.secret_file.with_file_name("keep")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Retention::default()),
-        text => Ok(serde_json::from_slice(&text?)?),
+        text => Ok(Retention {
+            is_spaced: longest_age(paths).is_some(),
+            ..serde_json::from_slice(&text?)?
+        }),
     }
 }
 

@@ -19,8 +19,9 @@ use crate::{
     base::{disk, orders},
 };
 
-/// The interval at which the mover polls its Secret for a new role. This delay adds to a failover.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The interval at which the mover polls its Secret for a new role, and a guard polls the store. This
+/// delay adds to a failover.
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The file in the store that a follower keeps locked.
 const FOLLOWS: &str = "follows";

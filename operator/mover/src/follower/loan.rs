@@ -202,6 +202,7 @@ pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
         &Call::Complete {
             snapshot: loan.snapshot,
             position: None,
+            spent: Duration::ZERO,
         },
         &[],
     )?;

@@ -69,6 +69,8 @@ enum SiblingRequest {
     Progress(Id, RoundStep),
     /// Asks for the mover's [`SiblingRecord`] of the sibling with this address.
     Recall(String),
+    /// Asks for the cost of a copy of the mover's set.
+    Cost,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -93,6 +95,8 @@ struct RoundProgress {
     is_idle: bool,
     /// The round that the first mover has begun, until the follower's loop takes it.
     next: Option<Round>,
+    /// The cost of a copy of this mover's set.
+    cost: Duration,
 }
 
 impl RoundProgress {
@@ -171,6 +175,18 @@ impl Siblings {
     pub(crate) fn reach(&self, round: Id, step: RoundStep) {
         self.board.lock().note(round, Progress::At(step));
         self.changed.notify_all();
+    }
+
+    pub(crate) fn note_cost(&self, cost: Duration) {
+        self.board.lock().cost = cost;
+    }
+
+    /// The highest cost of the other movers that answer. Each set slows down the pods on its own
+    /// node, and all sets share one pause.
+    pub(crate) fn highest_cost(&self) -> Duration {
+        let others = self.others(&orders::sets(&self.paths)).into_iter();
+        let costs = others.filter_map(|mut other| other.ask(&SiblingRequest::Cost).ok());
+        costs.max().unwrap_or_default()
     }
 
     /// Marks the round as failed with `error`, so that all siblings report the same cause.
@@ -284,6 +300,10 @@ impl Siblings {
             // files. The link's keepalives detect a sibling that is gone.
             match link.receive(crate::follower::transfer::CALL_PATIENCE)?.0 {
                 SiblingRequest::IsIdle => link.send(&self.await_idle(), &[])?,
+                SiblingRequest::Cost => {
+                    let cost = self.board.lock().cost;
+                    link.send(&cost, &[])?;
+                }
                 SiblingRequest::Begin(round) => link.send(&self.accept(round), &[])?,
                 SiblingRequest::Progress(round, step) => {
                     link.send(&self.await_step(round, step)?, &[])?;

@@ -1,6 +1,6 @@
 //! The follower's side of a transfer: it requests a copy and serves its repository to the primary.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use crate::{
         gaps::Gaps,
         identity::Position,
         orders,
+        pace::Costs,
         problem::{self, Cause},
     },
     follower::overwrite::{self, Offer},
@@ -35,13 +36,21 @@ const OFFER_PATIENCE: Duration = Duration::from_secs(10);
 /// terabytes at 100 MB/s and find no change.
 pub(crate) const CALL_PATIENCE: Duration = Duration::from_hours(6);
 
+/// The price of a follower's copies.
+#[derive(Default)]
+pub(crate) struct Meter {
+    /// The bytes that this process has exchanged with primaries.
+    pub(crate) transferred: u64,
+    pub(crate) costs: Costs,
+}
+
 pub(crate) fn transfer(
     store: &Store,
     source: &str,
     paths: &Paths,
     is_last: bool,
     round: Option<&Round>,
-    transferred: &mut u64,
+    meter: &mut Meter,
 ) -> Result<Delivery> {
     let secret = handshake::read_secret(&paths.secret_file)?;
     let stream = net::dial(source)
@@ -84,7 +93,7 @@ pub(crate) fn transfer(
     };
     let as_of = round.map_or_else(SystemTime::now, |round| round.as_of);
     link.send(&request, &[]).context(Cause::Interrupted)?;
-    let (snapshot, position, gaps) = serve(&link, &store.files, transferred)?;
+    let (snapshot, position, gaps) = serve(&link, &store.files, meter)?;
     Ok(Delivery {
         copy: Received {
             dataset,
@@ -98,14 +107,10 @@ pub(crate) fn transfer(
 }
 
 /// Answers calls until the primary names the complete snapshot, its position and its gaps.
-fn serve(
-    link: &Link,
-    files: &Local,
-    transferred: &mut u64,
-) -> Result<(Id, Option<Position>, Gaps)> {
+fn serve(link: &Link, files: &Local, meter: &mut Meter) -> Result<(Id, Option<Position>, Gaps)> {
     loop {
         let (call, body) = link.receive(CALL_PATIENCE).context(Cause::Interrupted)?;
-        *transferred += body.len() as u64;
+        meter.transferred += body.len() as u64;
         let answer = match call {
             Call::List { kind } => Ok(serde_json::to_vec(
                 &files.list(kind).map_err(problem::of_store)?,
@@ -126,7 +131,12 @@ fn serve(
                 write(files, kind, id, body)?;
                 Ok(Vec::new())
             }
-            Call::Complete { snapshot, position } => {
+            Call::Complete {
+                snapshot,
+                position,
+                spent,
+            } => {
+                meter.costs.note(Instant::now(), spent);
                 let gaps = match position {
                     Some(_) => serde_json::from_slice(&body).context(Cause::Invalid)?,
                     None => Gaps::default(),
@@ -140,7 +150,7 @@ fn serve(
             Ok(body) => (Ok(()), Bytes::from(body)),
             Err(error) => (Err(problem::message(&error)), Bytes::new()),
         };
-        *transferred += body.len() as u64;
+        meter.transferred += body.len() as u64;
         link.send(&reply, &[body]).context(Cause::Interrupted)?;
     }
 }

@@ -245,6 +245,7 @@ impl Turn<'_> {
             pause.check()?;
             Ok(result)
         });
+        crate::base::pace::add_pause(pause.began.elapsed());
         let outcome = outcome.context(NoMoment::Pause);
         let earlier = self.last.as_ref().map_or(0, |rest| rest.failures);
         let (factor, failures) = match outcome {

@@ -15,7 +15,7 @@ use crate::{
     base::gaps::Gaps,
     follower::{
         apply::{Memory, apply},
-        transfer::transfer,
+        transfer::{Meter, transfer},
     },
 };
 
@@ -200,7 +200,15 @@ fn a_copy_that_lacks_the_log_never_joins_the_log_of_an_earlier_copy() {
         primary.write("file", "second");
         fs::remove_file(primary.path("log")).unwrap();
         let mut store = replica.store();
-        let mut delivery = transfer(&store, &source, &replica.paths, false, None, &mut 0).unwrap();
+        let mut delivery = transfer(
+            &store,
+            &source,
+            &replica.paths,
+            false,
+            None,
+            &mut Meter::default(),
+        )
+        .unwrap();
         delivery.gaps = gaps.clone();
         let lacking = apply(
             &mut store,

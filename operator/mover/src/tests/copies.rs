@@ -219,11 +219,11 @@ fn a_small_volume_sends_small_chunks_until_it_has_grown() {
         let mut before = 0;
         for _ in 0..2 {
             table.write_all_at(&noise(8 << 10), 0).unwrap();
-            before = follower.transferred;
+            before = follower.meter.transferred;
             follower.copy_once().unwrap();
         }
         assert_eq!(replica.listing(), primary.listing());
-        (follower.transferred - before) >> 10
+        (follower.meter.transferred - before) >> 10
     };
     let sent = [10 << 30, 64 << 30, 1 << 40].map(&mut kibibytes_of_a_page);
     assert_eq!(sent.map(|kibibytes| kibibytes / 64), [1, 1, 16], "{sent:?}");

@@ -54,6 +54,7 @@ fn the_schedule_keeps_the_last_copy_of_each_period() {
         last: 2,
         hourly: 3,
         daily: 2,
+        is_spaced: false,
     };
     let mut copies = Vec::new();
     let half_hours = |copies: &[Older]| -> Vec<_> {

@@ -2,6 +2,8 @@
 //! then the primary calls the follower's repository, one call at a time. No call deletes or
 //! overwrites a file.
 
+use std::time::Duration;
+
 use rustic_core::{FileType, Id, repofile::MasterKey};
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +39,9 @@ pub(crate) enum Call {
         snapshot: Id,
         #[serde(default)]
         position: Option<Position>,
+        /// The CPU time and the pauses of the primary's process so far.
+        #[serde(default)]
+        spent: Duration,
     },
     Failed(Failure),
 }

@@ -79,6 +79,7 @@ fn answer(stream: TcpStream, paths: &Paths) -> Result<()> {
             let complete = Call::Complete {
                 snapshot: outcome.snapshot,
                 position: None,
+                spent: std::time::Duration::ZERO,
             };
             link.send(&complete, &[serde_json::to_vec(&outcome)?.into()])
         }
