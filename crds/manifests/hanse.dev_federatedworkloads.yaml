@@ -169,9 +169,9 @@ spec:
                     - CloudNativePG
                     type: string
                   interval:
-                    description: 'The time between two copies of the claims: `1s` to `168h`; default `1m`.'
+                    description: 'The time between two copies of the claims: `1s` to `168h`; default `1m`. `Auto` is the shortest time from `5s` to `10m` at which the copies take at most a tenth of the primary''s time.'
                     maxLength: 6
-                    pattern: ^[0-9]{1,5}[smh]$
+                    pattern: ^([0-9]{1,5}[smh]|Auto)$
                     type: string
                   keep:
                     description: The older copies of the claims that each follower keeps for `kubectl hanse rewind`.

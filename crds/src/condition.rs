@@ -106,6 +106,10 @@ pub const RECOVERING: &str = "Recovering";
 #[doc(hidden)]
 pub const OPERATORS_AWAY: &str = "OperatorsAway";
 
+/// The reason of `Protected` while the automatic interval gives an RPO of more than two minutes.
+#[doc(hidden)]
+pub const SLOW_COPIES: &str = "SlowCopies";
+
 /// The latest observation of one aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

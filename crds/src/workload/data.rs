@@ -16,9 +16,10 @@ pub struct DataRules {
     /// `Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`,
     /// and copies the claims beside it as `Volumes` does.
     pub driver: DataDriver,
-    /// The time between two copies of the claims: `1s` to `168h`; default `1m`.
+    /// The time between two copies of the claims: `1s` to `168h`; default `1m`. `Auto` is the shortest time from `5s` to `10m` at
+    /// which the copies take at most a tenth of the primary's time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 6), regex(pattern = DURATION))]
+    #[schemars(length(max = 6), regex(pattern = "^([0-9]{1,5}[smh]|Auto)$"))]
     pub interval: Option<String>,
     /// Maximum lag at which a copy automatically replaces a lost primary; at least `interval` plus `10s`. Defaults to `30s`
     /// plus three intervals. An older copy waits for `kubectl hanse accept-loss`.

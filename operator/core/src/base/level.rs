@@ -186,6 +186,15 @@ impl Level {
     #[doc(hidden)]
     pub const PROMISING_GATEWAYS: Self = Self(6);
 
+    /// A follower creates the application's pods before it takes over, gateways keep the open
+    /// connections of a primary that is stopping, and a restarted fence freezes its pod.
+    #[doc(hidden)]
+    pub const PREPARED_MOVES: Self = Self(6);
+
+    /// `data.interval` may be `Auto`.
+    #[doc(hidden)]
+    pub const AUTOMATIC_INTERVALS: Self = Self(6);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(6);
 

@@ -94,6 +94,7 @@ pub struct PlacementChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub surge: Option<Surge>,
     /// Where there is no share: whether its objects are to be there all the same, and run nothing.
+    /// With a share, a follower creates those pods and keeps them waiting behind their fences.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prepared: bool,
     /// The reason for the change.

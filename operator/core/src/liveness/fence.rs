@@ -30,6 +30,11 @@ const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 /// API calls that stop a `Single`.
 pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
+/// How long a restarted fence with a hard stop may take to freeze its pod. The fences of 0.2.0 let
+/// the pod run for [`FIRST_ANSWER_WITHIN`] instead.
+#[doc(hidden)]
+pub const FREEZES_WITHIN: Duration = Duration::from_millis(500);
+
 /// How long a pod stays frozen before it is killed. Its clients have given up by then, and a new
 /// sandbox frees its memory.
 pub const FROZEN_FOR: Duration = Duration::from_mins(1);

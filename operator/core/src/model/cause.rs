@@ -9,6 +9,12 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
+    /// A loss would cost more than two minutes of writes, because the automatic interval is long. A
+    /// ready follower reports this too.
+    SlowCopies = -5,
+    /// The pods of this follower wait behind their fences, and its copy is recent. A ready follower
+    /// reports this too.
+    PodsWait = -4,
     /// The primary's fences run on the promises of this follower and of all other successors. A
     /// ready follower reports this too.
     HearsFences = -3,

@@ -106,6 +106,7 @@ pub enum Lapse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Tenure {
     /// The member.
     pub host: MemberName,
@@ -137,6 +138,10 @@ pub struct Tenure {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_ms: Option<u64>,
+    /// Whether operators of level 6 have made all fences in the host, so that each fence freezes its
+    /// pod after a restart.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) has_new_fences: bool,
 }
 
 impl Tenure {
@@ -153,6 +158,7 @@ impl Tenure {
             lapse: None,
             is_deferred: false,
             resumed_ms: None,
+            has_new_fences: false,
         }
     }
 

@@ -93,6 +93,10 @@ pub use pods::fencing::{
     FENCE_POD_VARIABLE, FenceImage, FencedBy, fence_name, has_same_pods, running_fences,
     with_running_fences, without_fence,
 };
+#[doc(hidden)]
+pub use pods::fencing::{
+    FENCE_PORT_VARIABLE, FENCE_WAITS_SECONDS, FENCE_WAITS_VARIABLE, can_leave_services,
+};
 pub(crate) use pods::fencing::{
     PAUSED_ANNOTATION, STORE_VOLUME, add_fences, fence_container, fence_users, has_pods_to_spare,
     is_fence, is_paused, stands_in_for,
@@ -456,6 +460,12 @@ impl WorkloadSpec {
                 Level::SHARED_GATEWAYS,
             ),
             (self.data.is_some(), Level::DATA),
+            (
+                self.data
+                    .as_deref()
+                    .is_some_and(DataRules::has_automatic_interval),
+                Level::AUTOMATIC_INTERVALS,
+            ),
             (self.source.is_some(), Level::SOURCES),
             (
                 self.source

@@ -34,11 +34,17 @@ pub(super) fn routed<'a>(
             .report
             .as_ref()
             .and_then(|report| report.endpoints.as_ref());
-        if host.standby && endpoints.is_none_or(|signed| signed.challenges().is_none()) {
+        let is_heard = host.lease_held && !is_silent(name);
+        let source = workload.lineage.as_ref().map(|lineage| &lineage.source);
+        // The gateway of a follower holds new connections until a primary is ready.
+        let forwards = source.is_some() && is_heard && endpoints.is_some();
+        let has_challenges = endpoints.is_some_and(|signed| signed.challenges().is_some());
+        if host.standby && !forwards && !has_challenges {
             return None;
         }
         let (owner, attributes) = describe(name)?;
-        let presence = match (host.lease_held && !is_silent(name), host.removing) {
+        let presence = match (is_heard, host.removing) {
+            (true, _) if host.standby && source == Some(name) => Presence::Leaving,
             _ if host.standby => Presence::Replaced,
             (true, false) => Presence::Heard,
             (true, true) => Presence::Leaving,

@@ -64,6 +64,13 @@ impl Export {
                     balance.ready.insert(host.clone(), pods);
                 }
             }
+            // Its pods finish their requests, so the connections to them stay open.
+            let stopping = state.stopping_primary(key);
+            hosts.extend(
+                stopping
+                    .filter(|host| state.is_allowed_host(key, host))
+                    .cloned(),
+            );
             if hosts.len() < 2 {
                 balance.ready.clear();
             }

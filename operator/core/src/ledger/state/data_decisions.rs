@@ -344,6 +344,7 @@ impl State {
             rewind: rewind.map(Box::new),
             quorum: self.quorum_orders(key, member),
             replaced_ms: lineage.replaced_ms.get(member).copied(),
+            is_taker: self.taker(key) == Some(member),
             tenure,
         }
     }

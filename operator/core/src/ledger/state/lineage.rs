@@ -53,6 +53,44 @@ impl State {
             .filter(|_| is_confirmed && !self.is_given_up(workload))
     }
 
+    /// The former primary of a handover, until it has confirmed that it takes no more writes. A
+    /// primary that was lost before its demotion serves nobody.
+    pub(crate) fn stopping_primary(&self, workload: &WorkloadKey) -> Option<&MemberName> {
+        let source = &self.lineage(workload)?.source;
+        let removal = self.removals.get(workload, source)?;
+        let lease = self.members.get(source)?.lease;
+        let is_stopping = self.level >= Level::PREPARED_MOVES
+            && self.role(workload, source) == Some(Role::Source)
+            && lease.is_held()
+            && lease.epoch() < removal.epoch;
+        is_stopping.then_some(source)
+    }
+
+    /// The follower that creates the application's pods before it is placed.
+    pub(crate) fn taker(&self, workload: &WorkloadKey) -> Option<&MemberName> {
+        let taker = self.lineage(workload)?.consents.taker.as_ref()?;
+        self.follows(workload, taker).then_some(taker)
+    }
+
+    fn follows(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
+        self.prepared.get(workload, member).is_some()
+            && matches!(self.role(workload, member), Some(Role::Follower { .. }))
+    }
+
+    /// Whether the row gives a standby the share whose pods it has to create early.
+    pub(super) fn is_about_taker(&self, row: &PlacementChange) -> bool {
+        self.level >= Level::PREPARED_MOVES && row.prepared && row.share.is_some()
+    }
+
+    /// Makes the follower of `row` the taker. An empty share leaves the workload without a taker.
+    pub(super) fn name_taker(&mut self, row: PlacementChange) {
+        let has_pods = row.share.is_some_and(|share| share.total() > 0);
+        let is_named = has_pods && self.follows(&row.workload, &row.member);
+        if let Some(lineage) = self.lineage_mut(&row.workload) {
+            lineage.consents.taker = is_named.then_some(row.member);
+        }
+    }
+
     /// Whether `member` is a standby that may still take writes.
     pub(super) fn is_being_demoted(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
         let lineage = self

@@ -72,7 +72,11 @@ impl State {
             }
         }
         for row in placements {
-            if self.is_current(&row) && self.may_place(&row) {
+            if self.is_about_taker(&row) {
+                if self.is_current(&row) {
+                    self.name_taker(row);
+                }
+            } else if self.is_current(&row) && self.may_place(&row) {
                 self.note(index, author, &row);
                 self.follow_drill(&row);
                 self.promote(index, &row);

@@ -62,6 +62,7 @@ impl State {
             }
             (None, _) => return None,
         };
+        tenure.has_new_fences = self.has_new_fences(now, key, &tenure.host);
         if self.has_left(key, &tenure.host) {
             (tenure.offered, tenure.binding) = (Terms::default(), Terms::default());
         }
@@ -78,6 +79,27 @@ impl State {
             }
         }
         Some(tenure)
+    }
+
+    /// Whether operators of level 6 have made all fences in `host`. A new host makes the
+    /// application's pods anew, but its database has run there as a follower.
+    fn has_new_fences(&self, now: Epoch, key: &WorkloadKey, host: &MemberName) -> bool {
+        let is_new = |member: &MemberName| {
+            let row = self.members.get(member);
+            row.is_some_and(|row| row.level.min(self.level) >= Level::PREPARED_MOVES)
+        };
+        let row = self.workloads.get(key);
+        let has_database = row.is_some_and(|row| row.spec.database().is_some());
+        let mut followers = self.prepared.of(key).map(|(name, _)| name);
+        let is_placed_now = self
+            .placements
+            .get(key, host)
+            .is_some_and(|row| row.epoch == now);
+        let had_new_fences = match self.tenure(key) {
+            Some(last) => last.has_new_fences || last.host != *host && !has_database,
+            None => is_placed_now && !self.prepared.has(key),
+        };
+        had_new_fences && is_new(host) && (!has_database || followers.all(is_new))
     }
 
     /// Until the new host has confirmed its terms, its predecessor may run on promises. So the

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use super::{Lessor, on_the_slowest_clock, stopped_after};
 use crate::{
+    fence::FREEZES_WITHIN,
     id::{Epoch, MemberName, WorkloadKey},
     state::State,
     tenure::Lapse,
@@ -95,8 +96,13 @@ impl Lessor {
                     continue;
                 };
                 let over = wait.since + on_the_slowest_clock(patience);
-                let stopped =
-                    over + stopped_after(self.longest, orders.grace).saturating_sub(self.longest);
+                let stop = match orders.grace {
+                    None if orders.tenure.has_new_fences => {
+                        on_the_slowest_clock(self.longest + FREEZES_WITHIN)
+                    }
+                    grace => stopped_after(self.longest, grace),
+                };
+                let stopped = over + stop.saturating_sub(self.longest);
                 let lapse = if now >= stopped {
                     Lapse::Stop
                 } else {

@@ -83,6 +83,9 @@ pub struct Consents {
     /// The older copy that the source starts with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rewind: Option<Rewind>,
+    /// The follower that is likely to be the next primary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) taker: Option<MemberName>,
 }
 
 /// The order to restore an older copy before the application starts, once.
@@ -144,4 +147,9 @@ pub struct Orders {
     /// The tenure of a `Single`, with or without data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenure: Option<Box<TenureOrders>>,
+    /// Whether this follower creates the application's pods now, and keeps them waiting behind their
+    /// fences.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_taker: bool,
 }

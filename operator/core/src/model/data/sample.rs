@@ -65,6 +65,10 @@ pub struct LogSample {
     set: Option<Epoch>,
     /// The epoch of the seal for which it has stopped receiving.
     sealed: Option<Epoch>,
+    /// The automatic interval of a mover, and the time that its last copy took. `Sample` itself
+    /// cannot get a field.
+    #[doc(hidden)]
+    pub pace: Option<(Duration, Duration)>,
 }
 
 impl Probe {
@@ -84,6 +88,8 @@ impl Probe {
                 flushed: of_log("flushed").unwrap_or(0),
                 set: of_log("synchronous_set").map(Epoch),
                 sealed: of_log("sealed").map(Epoch),
+                pace: duration("hanse_copy_interval_seconds")
+                    .zip(duration("hanse_copy_duration_seconds")),
             },
             older: older_copies(metrics),
             transferred: whole(Some("hanse_copy_transferred_bytes")).unwrap_or(0),
@@ -121,6 +127,7 @@ impl Sample {
             (own, other) => own.or(other),
         };
         self.silence = self.silence.into_iter().chain(other.silence).min();
+        self.log.pace = self.log.pace.max(other.log.pace);
         self.refuses_primary |= other.refuses_primary;
         self.awaits_owner |= other.awaits_owner;
         self.is_busy |= other.is_busy;

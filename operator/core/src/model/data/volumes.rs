@@ -190,7 +190,7 @@ pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     }
 }
 
-fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 5] {
+fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 6] {
     let spec = site.spec;
     let keep = spec.data.as_ref().map(|rules| rules.keep);
     let keep = keep.filter(|keep| *keep != Retention::default());
@@ -205,7 +205,18 @@ fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 5] {
             .filter_map(Claim::bytes)
             .fold(0, u64::saturating_add)
     });
+    let automatic = spec
+        .data
+        .as_ref()
+        .filter(|rules| rules.has_automatic_interval());
+    // Without a written `maxLoss`, no age limits the interval.
+    let longest_age = automatic.map(|rules| {
+        rules
+            .longest_age()
+            .map_or_else(|| u32::MAX.into(), |age| age.as_secs())
+    });
     [
+        ("auto", longest_age.map(|seconds| seconds.to_string())),
         ("bytes", sizes.max().map(|bytes| bytes.to_string())),
         ("pause", spec.pauses_for_copies().then(|| "true".to_owned())),
         ("keep", keep.map(|keep| json!(keep).to_string())),

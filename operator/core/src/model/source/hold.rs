@@ -174,6 +174,15 @@ impl Hold {
         map
     }
 
+    /// The `ConfigMap` while the application must not run, and its pods may wait behind their fences.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn open_to_waiting(&self, key: &WorkloadKey) -> Value {
+        let mut map = self.closed(key);
+        map["data"]["admits"] = json!("Waiting");
+        map
+    }
+
     fn naming_pods(&self, key: &WorkloadKey) -> Value {
         let selectors = self.selectors.iter().map(|labels| {
             let pairs = labels

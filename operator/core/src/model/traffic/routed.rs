@@ -74,8 +74,8 @@ pub struct Backend {
 pub struct Routed {
     /// Its names.
     pub claim: Claim,
-    /// Its hosts. A standby is listed only while it has an ACME challenge, as
-    /// [`Presence::Replaced`].
+    /// Its hosts. A standby is listed as [`Presence::Replaced`] while it has an ACME challenge, or
+    /// while it follows the data: its gateway then leads to the next primary.
     pub hosts: BTreeMap<MemberName, Backend>,
 }
 

@@ -9,6 +9,13 @@ use crate::id::{Epoch, MemberName};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
 
+/// The value of `interval` with which the cost of a copy sets the time between two copies.
+const AUTOMATIC: &str = "Auto";
+
+/// The bounds of that time. The mover has the same bounds.
+const SHORTEST_AUTOMATIC: Duration = Duration::from_secs(5);
+const LONGEST_AUTOMATIC: Duration = Duration::from_mins(10);
+
 /// The default `maxLoss` of a stream, and the part of the default for volumes that is not
 /// intervals.
 const DEFAULT_MAX_LOSS: Duration = Duration::from_secs(30);
@@ -118,7 +125,37 @@ pub enum DataDriver {
 }
 
 impl DataRules {
-    /// The time between two copies; zero for a stream.
+    /// Whether the cost of a copy sets the time between two copies.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_automatic_interval(&self) -> bool {
+        self.interval.as_deref() == Some(AUTOMATIC)
+    }
+
+    /// Replaces an automatic interval by the default, for members that know no such interval.
+    #[doc(hidden)]
+    pub fn fix_interval(&mut self) {
+        if self.has_automatic_interval() {
+            let longest = self.longest_age().unwrap_or(DEFAULT_INTERVAL);
+            self.interval = Some(format!("{}s", longest.min(DEFAULT_INTERVAL).as_secs()));
+        }
+    }
+
+    /// The age that a written `maxLoss` allows a copy while its primary runs.
+    pub(crate) fn longest_age(&self) -> Option<Duration> {
+        parsed(self.max_loss.as_deref()).map(|most| most.saturating_sub(DETECTION))
+    }
+
+    /// `maxLoss` for a follower that copies at this automatic `interval`. The default is never
+    /// shorter than with the default interval.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_loss_at(&self, interval: Duration) -> Duration {
+        let interval = interval.min(LONGEST_AUTOMATIC).max(self.interval());
+        parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * interval)
+    }
+
+    /// The time between two copies; zero for a stream, and the default for an automatic interval.
     #[must_use]
     pub fn interval(&self) -> Duration {
         if !self.copies_volumes() {
@@ -147,7 +184,7 @@ impl DataRules {
     /// The largest lag at which a copy is promoted without a user's consent.
     #[must_use]
     pub fn max_loss(&self) -> Duration {
-        parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * self.interval())
+        self.max_loss_at(Duration::ZERO)
     }
 
     /// Gives `failover` the settings without which these rules cannot hold: a follower, and a fence
@@ -209,7 +246,10 @@ impl DataRules {
     fn check(&self, has_claims: bool) -> Result<(), SpecError> {
         let out_of_range = |field, expected| Err(SpecError::OutOfRange { field, expected });
         for (field, text) in [
-            ("data.interval", self.interval.as_deref()),
+            (
+                "data.interval",
+                self.interval.as_deref().filter(|text| *text != AUTOMATIC),
+            ),
             ("data.maxLoss", self.max_loss.as_deref()),
         ] {
             if text.is_some() && parsed(text).is_none() {
@@ -219,7 +259,18 @@ impl DataRules {
         if self.has_volumes_beside_database() && !has_claims {
             return out_of_range("data.interval", "absent: this driver copies continuously");
         }
-        if self.max_loss() < self.interval() + DETECTION {
+        if self.has_automatic_interval() && self.consistency == Consistency::Snapshot {
+            return out_of_range(
+                "data.interval",
+                "a duration: providers limit the snapshots of an hour",
+            );
+        }
+        let shortest = if self.has_automatic_interval() {
+            SHORTEST_AUTOMATIC
+        } else {
+            self.interval()
+        };
+        if self.max_loss() < shortest + DETECTION {
             return out_of_range(
                 "data.maxLoss",
                 "at least `data.interval` plus 10s, the time to notice a loss",

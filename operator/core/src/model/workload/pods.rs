@@ -3,6 +3,7 @@
 pub(super) mod fencing;
 pub(super) mod first_process;
 pub(super) mod grace;
+mod order;
 pub(super) mod pod_security;
 pub(super) mod quota;
 pub(super) mod requests;

@@ -2,6 +2,7 @@
 //! member that has its data.
 
 mod quorum;
+pub(crate) mod taker;
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -46,12 +47,10 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     if let Some(choice) = choice.filter(|choice| choice.accepts_loss) {
         return replace(context, source, choice);
     }
-    let may_stay =
-        context.may_host(source) && choice.is_none() && !hands_over_for_a_drill(context, source);
     let is_standby = context.is_standby(source);
     let is_full = is_standby && job_lacks_room(context, source);
     let may_start = !context.view.is_unresponsive(source) && !is_full;
-    if may_stay && (is_placed || may_start) {
+    if may_stay(context, source) && (is_placed || may_start) {
         return start(context, source, Reason::WorkloadChanged);
     }
     match context.view.holds_lease(source) {
@@ -64,6 +63,12 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
             Some(_) | None => fail_over(context, lineage, rules),
         },
     }
+}
+
+fn may_stay(context: &WorkloadContext<'_>, source: &MemberName) -> bool {
+    context.may_host(source)
+        && context.view.state.choice(context.key).is_none()
+        && !hands_over_for_a_drill(context, source)
 }
 
 /// A job gives its room up when it stops, and its followers need none.
@@ -127,6 +132,9 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
         && context.verdicts.excluded.contains_key(source)
         && !context.verdicts.refusing.contains_key(source);
     if accepts == Some(true) && (has_taker || may_wait) {
+        if let Some(waits) = taker::awaited(context, source) {
+            return unchanged(waits);
+        }
         let wanted = Desired::stop(reason_to_leave(context, source));
         let waits = format!("{source} hands its data over");
         return (
@@ -164,7 +172,15 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
 /// Starts the first follower that has all writes. Returns to the source if no follower keeps up.
 fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
     let (takers, handover) = (takers(context), context.view.state.handover(context.key));
-    let mut copies = takers.iter();
+    // Another follower may have the last writes a moment sooner, but has no pods.
+    let prepared = context.view.state.taker(context.key).filter(|taker| {
+        takers
+            .iter()
+            .any(|(name, copy)| name == taker && copy.keeps_up())
+    });
+    let mut copies = takers
+        .iter()
+        .filter(|(name, _)| prepared.is_none_or(|taker| taker == *name));
     if let Some((name, _)) = copies.find(|(_, copy)| has_last_writes(context, source, copy)) {
         return start(context, name, reason_to_leave(context, source));
     }
@@ -315,10 +331,14 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         .max(resumed_ms(context));
     let lag = after_ms.map(|it| Duration::from_millis(lost_ms.saturating_sub(it)));
     let is_accepted = context.view.state.field_accepts_loss(context.key);
-    if !is_accepted && lag.is_none_or(|lag| lag > rules.max_loss()) {
+    let max_loss = match newest {
+        Some((name, _)) if copies_slowly(context, name) => rules.max_loss_at(Duration::MAX),
+        Some(_) | None => rules.max_loss(),
+    };
+    if !is_accepted && lag.is_none_or(|lag| lag > max_loss) {
         let copy = match newest.zip(lag) {
             Some(((name, _), lag)) => {
-                let (behind, most) = (lag.as_secs(), rules.max_loss().as_secs());
+                let (behind, most) = (lag.as_secs(), max_loss.as_secs());
                 format!(
                     "the copy in {name} is {behind} s behind, more than `data.maxLoss` of {most} s"
                 )
@@ -345,6 +365,13 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         );
     }
     (desired, waits)
+}
+
+/// Whether a follower has chosen a long automatic interval, which raises the default `maxLoss`.
+fn copies_slowly(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let reports = context.view.soft.reports;
+    let report = reports.and_then(|reports| reports.get(context.key, name));
+    report.is_some_and(|report| report.causes.contains(&Cause::SlowCopies))
 }
 
 /// The time until which a lost source has run on promises; 0 if it has not.
@@ -527,7 +554,8 @@ fn can_take_over(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
         .is_some_and(|tenure| context.view.holds_lease(&tenure.host));
     context.may_host(name)
         && !context.view.is_unresponsive(name)
-        && context.has_room(name)
+        // The waiting pods of the taker have taken its room.
+        && (context.has_room(name) || state.taker(key) == Some(name))
         && (confirms_stop || state.is_successor(key, name))
 }
 

@@ -147,8 +147,12 @@ impl Planner {
             None => standby::rows(&context, &desired),
         };
         let missing_endpoint = missing_endpoint(&context, &desired);
+        let taker = workload
+            .lineage
+            .as_ref()
+            .and_then(|_| data::taker::row(&context, &desired, unplaced.as_ref()));
         let mut changes = desired::rows(&context, desired);
-        changes.extend(standbys);
+        changes.extend(standbys.into_iter().chain(taker));
 
         let is_incomplete = unplaced.is_some() || lacks_standby;
         let mut full = BTreeSet::new();
@@ -259,7 +263,7 @@ impl Planner {
     fn record(&mut self, key: &WorkloadKey, decision: &Decision) {
         for row in &decision.changes {
             let is_placed = self.state.placements.get(key, &row.member).is_some();
-            if is_placed != row.share.is_some() {
+            if is_placed != row.share.is_some() && !row.prepared {
                 self.order.plan(&row.member, row.share.is_some());
             }
         }
@@ -300,7 +304,9 @@ fn added_pods(
         let before = context.placed.get(&row.member).map(|it| &it.share);
         Some((
             row.member.clone(),
-            context.pods.added(before, row.share.as_ref()?),
+            context
+                .pods
+                .added(before, row.share.as_ref().filter(|_| !row.prepared)?),
         ))
     });
     added.collect()

@@ -3,6 +3,7 @@
 mod decisions;
 mod deferrals;
 mod quorum;
+mod takers;
 mod tenures;
 
 use super::*;

@@ -18,6 +18,21 @@ const CONTAINER: &str = "hanse-fence";
 /// takes no extension.
 pub const FENCE_POD_VARIABLE: &str = "HANSE_FENCE_POD";
 
+/// The variable of an application's fence. Such a fence starts its pod only in the primary, whereas
+/// the fence of a database also starts it in a follower. The chart's hold has the same name.
+#[doc(hidden)]
+pub const FENCE_WAITS_VARIABLE: &str = "HANSE_FENCE_WAITS";
+
+/// The variable with the port at which a fence answers its readiness probe.
+#[doc(hidden)]
+pub const FENCE_PORT_VARIABLE: &str = "HANSE_FENCE_PORT";
+
+/// The timeout of the startup probe of a fence that waits, in seconds.
+#[doc(hidden)]
+pub const FENCE_WAITS_SECONDS: u64 = 30;
+
+const READINESS_PORT: u16 = 7449;
+
 const ROOT: u64 = 0;
 
 /// The annotation of a pod whose fences pause it for each copy of its volumes.
@@ -164,8 +179,12 @@ pub(crate) fn add_fences(
     let mut first = Vec::new();
     for user in fence_users(pod) {
         let mut of_user = fence_container(fence, member, workload, grace, user);
+        add_variable(&mut of_user, FENCE_WAITS_VARIABLE, "true");
+        of_user["startupProbe"]["timeoutSeconds"] = json!(FENCE_WAITS_SECONDS);
         if !first.is_empty() {
             of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+        } else if has_free_port(pod) {
+            add_readiness_probe(&mut of_user);
         }
         if is_paused {
             mount_store(&mut of_user, &store);
@@ -185,9 +204,37 @@ pub(crate) fn is_paused(object: &Value, pointer: &str) -> bool {
 
 fn mount_store(fence: &mut Value, volume: &Value) {
     fence["volumeMounts"] = json!([{"name": volume, "mountPath": "/store", "readOnly": true}]);
+    add_variable(fence, "HANSE_FENCE_STORE", "/store");
+}
+
+fn add_variable(fence: &mut Value, name: &str, value: &str) {
     if let Some(variables) = fence["env"].as_array_mut() {
-        variables.push(json!({"name": "HANSE_FENCE_STORE", "value": "/store"}));
+        variables.push(json!({"name": name, "value": value}));
     }
+}
+
+fn has_free_port(pod: &Map<String, Value>) -> bool {
+    let lists = ["initContainers", "containers"].into_iter();
+    let containers = lists.filter_map(|list| pod.get(list)).flat_map(items);
+    let mut ports = containers.flat_map(|container| items(&container["ports"]));
+    pod.get("hostNetwork") != Some(&Value::Bool(true))
+        && ports.all(|port| port["containerPort"] != READINESS_PORT)
+}
+
+/// Lets the fence take its pod out of all Services before a planned stop. The kernel answers the
+/// probe, so a fence that lacks CPU stays ready.
+fn add_readiness_probe(fence: &mut Value) {
+    add_variable(fence, FENCE_PORT_VARIABLE, &READINESS_PORT.to_string());
+    fence["readinessProbe"] = json!({
+        "tcpSocket": {"port": READINESS_PORT}, "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 2,
+    });
+}
+
+/// Whether the fence of `pod` makes it unready when an operator asks for that.
+#[doc(hidden)]
+#[must_use]
+pub fn can_leave_services(pod: &Value) -> bool {
+    fences(&pod["spec"]).any(|fence| fence["readinessProbe"].is_object())
 }
 
 /// The fence for the processes of `user`. They get `grace` seconds to end.
@@ -346,9 +393,14 @@ fn addresses(fence: &Value) -> BTreeSet<&str> {
 
 /// The settings of a fence that an upgrade does not change.
 fn terms(fence: &Value) -> impl Iterator<Item = &Value> {
-    items(&fence["env"]).filter(|variable| {
-        variable["name"] != "HANSE_FENCE_ASK" && variable["name"] != FENCE_POD_VARIABLE
-    })
+    let changing = [
+        "HANSE_FENCE_ASK",
+        FENCE_POD_VARIABLE,
+        FENCE_WAITS_VARIABLE,
+        FENCE_PORT_VARIABLE,
+    ];
+    items(&fence["env"])
+        .filter(move |variable| changing.iter().all(|name| variable["name"] != *name))
 }
 
 fn fences(pod: &Value) -> impl Iterator<Item = &Value> {

@@ -23,7 +23,9 @@ impl WorkloadSpec {
     }
 
     /// The same for pods without a fence.
-    pub(crate) fn grace_seconds_of_pods(&self) -> u32 {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn grace_seconds_of_pods(&self) -> u32 {
         let manifests = self.manifests.iter();
         manifests.map(Manifest::grace_seconds).max().unwrap_or(0)
     }
