@@ -49,6 +49,13 @@ spec:
         (variables.isOfACronJob || variables.isPod && (variables.isSelected || variables.mountsAClaim))
     - name: admitsFenced
       expression: "params.data[?'admits'].orValue('') == 'Fenced'"
+    # Such a pod starts only once this cluster runs the workload.
+    - name: mayWait
+      expression: >-
+        params.data[?'admits'].orValue('') == 'Waiting' && variables.isPod &&
+        object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['ReplicaSet', 'StatefulSet']) &&
+        dyn(object.spec).?initContainers.orValue([]).exists(container, container.name == 'hanse-fence' &&
+        container.?env.orValue([]).exists(variable, variable.name == 'HANSE_FENCE_WAITS'))
     - name: annotations
       expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
     # Only a closed hold has the key `release`. A hook that names another release passes.
@@ -86,7 +93,7 @@ spec:
       reason: Forbidden
       message: This Cluster needs its role from Hanse's webhook. Check Hanse's operators
     # A pod with the label hanse.dev/hold is the operator's test.
-    - expression: "!('hanse.dev/hold' in variables.labels) && !variables.isTask && (!variables.isCovered || variables.admitsFenced)"
+    - expression: "!('hanse.dev/hold' in variables.labels) && !variables.isTask && (!variables.isCovered || variables.admitsFenced || variables.mayWait)"
       reason: Forbidden
       message: Hanse holds this pod
       messageExpression: >-

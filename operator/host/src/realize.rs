@@ -83,6 +83,8 @@ mod trial;
 pub use acme::acme_routes;
 pub use metrics::RealizeMetrics;
 #[doc(hidden)]
+#[doc(hidden)]
+pub use objects::inventory::holds_pods;
 pub use objects::inventory::stored_permit;
 pub use run::run;
 pub use source::admission::with_additions;

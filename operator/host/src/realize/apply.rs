@@ -103,6 +103,8 @@ struct Round<'a> {
     namespace: OnceCell<Box<Namespace>>,
     /// The objects that could not be applied in this round.
     failed: BTreeSet<ManifestId>,
+    /// The stage after which the pods that wait behind their fences may start.
+    releases_after: Option<Stage>,
 }
 
 impl Host<'_> {
@@ -117,10 +119,12 @@ impl Host<'_> {
             mut absent,
             done,
             elsewhere,
+            releases_after,
             ..
         } = built;
         let inventory = verified.take_inventory();
         let mut round = Round::new(self, &verified, inventory);
+        round.releases_after = releases_after;
         round.leave_to_kueue(&mut objects, &mut absent);
         round.run(objects, &absent, &done, &elsewhere).await;
         let Round {
@@ -161,6 +165,7 @@ impl<'a> Round<'a> {
             busy: false,
             namespace: OnceCell::new(),
             failed: BTreeSet::new(),
+            releases_after: None,
         }
     }
 }
@@ -221,6 +226,9 @@ impl Round<'_> {
                 }
                 self.apply_one(built).await;
             }
+            if self.releases_after.take_if(|last| stage >= *last).is_some() {
+                self.release_pods().await;
+            }
             self.await_stage(current);
             let is_installed = || {
                 objects.iter().any(|built| {
@@ -239,6 +247,15 @@ impl Round<'_> {
             }
         }
         self.findings.is_empty()
+    }
+
+    /// Lets the fences start their pods.
+    async fn release_pods(&mut self) {
+        self.inventory.holds_pods = false;
+        if let Err((subject, error)) = self.write_inventory().await {
+            self.inventory.holds_pods = true;
+            self.findings.refuse(subject, &error);
+        }
     }
 
     /// Finds the missing RBAC permissions of later waves too, by a dry run, so that one change of

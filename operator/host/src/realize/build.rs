@@ -43,6 +43,8 @@ pub(super) struct Built<'a> {
     pub(super) separates_pods: bool,
     /// Whether the objects include a Secret with which the nodes pull the operator's image.
     pub(super) has_pull_secret: bool,
+    /// The stage after which the pods that wait behind their fences may start.
+    pub(super) releases_after: Option<Stage>,
 }
 
 impl Built<'_> {
@@ -157,6 +159,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         elsewhere,
         separates_pods: false,
         has_pull_secret: false,
+        releases_after: None,
     }
 }
 

@@ -4,11 +4,14 @@
 //! takes no more writes. [`mover`] keeps each mover on the node of its application's pod.
 //! [`tasks`] runs the jobs that create objects of their own: the image pulls of a follower,
 //! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients
-//! away from a read-only database, and [`clones`] triggers a new clone of a database.
+//! away from a read-only database, and [`clones`] triggers a new clone of a database. In a move,
+//! [`front`] stops the pods that clients call, and [`early`] prepares the pods of the successor.
 
 mod barrier;
 mod clones;
 mod demotion;
+pub(super) mod early;
+mod front;
 mod mover;
 mod polls;
 mod saves;

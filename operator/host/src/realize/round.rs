@@ -29,7 +29,7 @@ use super::{
         verify::{Refusal, Verified, verify},
     },
     bundles::Bundles,
-    data::{Copies, Orders},
+    data::{Copies, Orders, early},
     gates::Gates,
     guests::{Guests, admission::Unadmitted},
     inputs::Inputs,
@@ -94,6 +94,8 @@ struct Applied {
     movers_due: Next,
     /// The time at which the source has to be checked again.
     source_due: Next,
+    /// The objects whose pods wait behind their fences.
+    early: Vec<ObjectId>,
 }
 
 impl Rounds<'_> {
@@ -137,6 +139,12 @@ impl Rounds<'_> {
             }
             return Next::After(wait);
         }
+        if placement.is_some_and(|placement| placement.role == Some(Role::Source))
+            && removal.is_some()
+            && let Some(wait) = Box::pin(self.copies.stop_front(key)).await
+        {
+            return Next::After(wait);
+        }
         match (placement, removal) {
             // Later primaries wait for this confirmation, so it is sent even if the placement is
             // refused.
@@ -177,6 +185,9 @@ impl Rounds<'_> {
                 return Ok(Next::After(promised));
             }
             self.tenures.store(key, placement).await?;
+            if placement.orders.is_taker {
+                self.stores.inventories.set_holds_pods(key, true).await?;
+            }
             // This also reads the record, so a new process's first report has the fences it hears.
             self.stores.allow_promises(slice, key, placement).await?;
             self.stopper.undo(key, placement).await;
@@ -229,6 +240,7 @@ impl Rounds<'_> {
         }
         self.stores.workloads.learn_rules(&verified);
         self.stores.workloads.learn_routes(&verified);
+        self.stores.workloads.learn_front(&verified);
         Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
@@ -281,7 +293,12 @@ impl Rounds<'_> {
                 .keep_barrier(&mut built, self.stores.live, target);
         }
         let awaits_promotion = targets.iter().any(CopyTarget::awaits_promotion);
+        let early = early::prepare(&mut built, awaits_promotion);
         let source = Box::pin(self.sources.prepare(&mut built, awaits_promotion)).await;
+        if !matches!(source, SourceRole::Host(_) | SourceRole::Former(..)) {
+            // A source releases its pods together with its hold.
+            built.releases_after = None;
+        }
         let orders = Orders::of(&built);
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
@@ -294,6 +311,7 @@ impl Rounds<'_> {
             is_source,
             movers_due,
             source_due,
+            early,
         }
     }
 
@@ -310,18 +328,21 @@ impl Rounds<'_> {
         let Prepared {
             tasks,
             ordered,
-            warnings,
+            mut warnings,
             copy_targets,
             data_task,
             prerequisites,
         } = prepared;
         let Applied {
-            findings,
+            mut findings,
             is_source,
             movers_due,
             source_due,
+            early,
         } = applied;
         self.copies.learn(key, copy_targets, data_task);
+        warnings.splice(..0, self.stores.workloads.pace_of(key));
+        let pods_due = Box::pin(self.copies.await_early_pods(key, early, &mut findings)).await;
         let names_due = self.resolve_host_names(key).await;
         let reporting = self.reporter.applied(key, placement, &findings, warnings);
         let report_due = reporting.await;
@@ -335,7 +356,9 @@ impl Rounds<'_> {
             return next.sooner(movers_due);
         }
         let due = source_due.or(report_due.or(stuck_due).sooner(names_due));
-        due.sooner(movers_due).sooner(prerequisites.next())
+        due.sooner(movers_due)
+            .sooner(pods_due)
+            .sooner(prerequisites.next())
     }
 
     /// Deletes the instances of a database that is to be cloned anew. An error ends the round, and

@@ -30,7 +30,7 @@ use hanse_core::{
 use hanse_crds::names;
 use hanse_operator_member::cluster::{CallError, Cluster, work_queue::Next};
 use kube::ResourceExt as _;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::{fences::Fencing, takeover::Handover};
 use super::{
@@ -229,7 +229,9 @@ impl Sources<'_> {
         prepared.loss = volumes::loss(built, observed, &claims);
         self.adopt_new_claims(key, observed).await;
         built.verified.set_observed(observed.clone());
-        prepared.pending = self.observe(key, observed).await;
+        prepared.pending = self
+            .observe(key, observed, built.verified.creates_pods_early())
+            .await;
         if let Ok(hold) = &prepared.pending {
             prepared.pending = self
                 .stop_harmful_movers(built, observed, &claims, hold.clone())
@@ -295,7 +297,12 @@ impl Sources<'_> {
         SourceRole::Former(observed, pending)
     }
 
-    async fn observe(&self, key: &WorkloadKey, observed: &SourceObjects) -> StepResult {
+    async fn observe(
+        &self,
+        key: &WorkloadKey,
+        observed: &SourceObjects,
+        is_taker: bool,
+    ) -> StepResult {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
         self.stores.live.sources.lock().insert(key.clone());
@@ -312,6 +319,8 @@ impl Sources<'_> {
         bind(&objects.bindings, self.stores.cluster, namespace).await?;
         if observed.runs {
             holder.test().await
+        } else if is_taker {
+            holder.admit_waiting().await
         } else {
             holder.close(true).await
         }
@@ -446,6 +455,12 @@ impl Sources<'_> {
         }
         // Only a guard keeps a pod from the volumes of a mover that has yet to learn its new role.
         let is_restored = are_movers_ready && is_prepared && !prepared.awaits_promotion;
+        if is_restored {
+            self.stores
+                .inventories
+                .set_holds_pods(holder.key, false)
+                .await?;
+        }
         let pending = holder.open(is_restored).await?;
         if self.has_backoff(observed) {
             holder.wake_again().await?;
@@ -472,6 +487,19 @@ impl Sources<'_> {
     pub(super) async fn stop(&self, key: &WorkloadKey, observed: &SourceObjects) -> StepResult {
         match self.holder(key, observed) {
             Some(holder) => holder.close(false).await,
+            None => Ok(Done),
+        }
+    }
+
+    /// Closes the hold, and deletes only the pods that match `is_due`.
+    pub(super) async fn stop_first(
+        &self,
+        key: &WorkloadKey,
+        observed: &SourceObjects,
+        is_due: impl Fn(&Value) -> bool,
+    ) -> StepResult {
+        match self.holder(key, observed) {
+            Some(holder) => holder.close_on(false, is_due).await,
             None => Ok(Done),
         }
     }

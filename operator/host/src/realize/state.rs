@@ -1,12 +1,13 @@
 //! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
 //!
 //! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state
-//! of the copy of the data, [`data_task`] the snapshots and saves of that data, and [`revision`]
-//! the test of a revision.
+//! of the copy of the data, [`data_task`] the snapshots and saves of that data, [`front`] the steps
+//! of a move, and [`revision`] the test of a revision.
 
 pub(super) mod copy;
 pub(super) mod data_task;
 pub(super) mod exposure;
+pub(super) mod front;
 pub(super) mod record;
 pub(super) mod revision;
 
@@ -43,6 +44,8 @@ pub(super) struct WorkloadState {
     /// Whether the workload has another namespace here, and its pods depend on the original name.
     is_renamed: bool,
     data_task: Option<Box<Progress>>,
+    pub(super) front: Option<Box<front::Front>>,
+    pub(super) early: Option<Box<front::Early>>,
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<SentOrders>,
     pub(super) missing: Option<Box<MissingPrerequisites>>,

@@ -108,6 +108,7 @@ impl Reporter<'_> {
         let cluster = self.stores.cluster;
         let is_ready = health.phase == PlacementPhase::Ready
             && matches!(&outcome, Outcome::Applied { findings, .. } if findings.is_empty());
+        let pods_wait = matches!(&outcome, Outcome::Applied { findings, .. } if findings.pods_wait);
         let (rollout, is_withdrawn) = self.note_revision(key, is_ready);
         let surroundings = ReportContext {
             rollout,
@@ -120,9 +121,16 @@ impl Reporter<'_> {
         };
         let mut report = report::build(key, health, outcome, surroundings);
         report.uncaptured = cluster.uncaptured.borrow().get(key).cloned().map(Box::new);
-        if self.stores.hears_fences(key) {
-            report.causes.insert(Cause::HearsFences);
-        }
+        let facts = [
+            (Cause::HearsFences, self.stores.hears_fences(key)),
+            (Cause::PodsWait, pods_wait),
+            (Cause::SlowCopies, self.stores.workloads.copies_slowly(key)),
+        ];
+        report.causes.extend(
+            facts
+                .into_iter()
+                .filter_map(|(cause, holds)| holds.then_some(cause)),
+        );
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
         report.is_failing |= before.is_some_and(|before| report::has_degraded(before, &report));

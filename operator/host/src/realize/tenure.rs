@@ -109,6 +109,11 @@ impl Tenures<'_> {
         let Some((orders, (epoch, _))) = orders.zip(placement.terms()) else {
             return Ok(true);
         };
+        // After the confirmation, operators let fences start their pods without reading the
+        // inventory.
+        if self.stores.inventories.has(key, |known| known.holds_pods) {
+            return Ok(false);
+        }
         if orders.has_fences {
             // The other operator may be cut off, and give passes by the earlier terms until it
             // notices that.

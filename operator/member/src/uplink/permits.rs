@@ -2,7 +2,7 @@
 //! keeps its own state.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
@@ -10,7 +10,7 @@ use std::{
 
 use hanse_core::{
     failsafe::{PROMISE, Promises},
-    id::MemberName,
+    id::{MemberName, WorkloadKey},
     tenure::Terms,
 };
 use parking_lot::Mutex;
@@ -35,6 +35,8 @@ pub struct Permits {
     pub fences: Fences,
     /// The ready gateway pods, which this operator names to fences while it acts.
     pub gateway_pods: Mutex<Vec<IpAddr>>,
+    /// The UIDs of the pods that are about to stop in a handover, and are to leave their Services.
+    pub leaving_pods: Mutex<BTreeMap<WorkloadKey, BTreeSet<String>>>,
     pub mailbox: Arc<Mailbox>,
     pub lobby: Arc<crate::peer::meeting::Lobby>,
 }
@@ -49,6 +51,7 @@ impl Permits {
             has_booted: AtomicBool::new(false),
             fences: Fences::default(),
             gateway_pods: Mutex::default(),
+            leaving_pods: Mutex::default(),
             mailbox: Arc::default(),
             lobby: Arc::default(),
         }

@@ -390,7 +390,7 @@ impl<'a> Term<'a> {
                 .share
                 .as_ref()
                 .map_or_else(|| "nothing".to_owned(), ToString::to_string);
-            info!(workload = %row.workload, member = %row.member, share, reason = %row.reason, "placing");
+            info!(workload = %row.workload, member = %row.member, share, is_standby = row.prepared, reason = %row.reason, "placing");
         }
         if self.propose(state.assignment(changes.to_vec())).await? {
             self.leader.metrics.count(changes);

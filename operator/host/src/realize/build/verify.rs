@@ -181,6 +181,18 @@ impl<'a> Verified<'a> {
         self.written.suspend || self.placement.prepared
     }
 
+    /// Whether the inventory keeps the fences from starting their pods.
+    pub(crate) fn holds_pods(&self) -> bool {
+        self.inventory
+            .as_ref()
+            .is_some_and(|known| known.holds_pods)
+    }
+
+    /// Whether this follower creates the application's pods before it takes over.
+    pub(crate) fn creates_pods_early(&self) -> bool {
+        self.placement.orders.is_taker && self.placement.prepared && self.holds_pods()
+    }
+
     /// Whether the workload must never run twice.
     pub(crate) fn is_single(&self) -> bool {
         self.written.placement.mode == Mode::Single

@@ -5,7 +5,7 @@ use hanse_core::{id::WorkloadKey, state::Removal};
 use hanse_operator_member::cluster::{CallError, work_queue::Next};
 
 use super::Copies;
-use crate::realize::{ledger::LOOK_AGAIN, remove::waves::ends};
+use crate::realize::{remove::waves::ends, state::copy::POLL_IN_HANDOVER};
 
 impl Copies<'_> {
     /// Confirms the removal once the former primary takes no more writes. Call this after the
@@ -17,7 +17,7 @@ impl Copies<'_> {
             Ok((false, roll)) if !roll.is_behind => {
                 self.stores.ledger.confirm_removal(key, removal.epoch).await
             }
-            Ok(_) => Next::After(LOOK_AGAIN),
+            Ok(_) => Next::After(POLL_IN_HANDOVER),
             Err(_) => Next::Retry,
         }
     }

@@ -73,7 +73,7 @@ impl Orders {
 }
 
 impl Copies<'_> {
-    /// Gives each mover of a primary in `built` the node of its application's pod.
+    /// Gives each mover of a primary or of a taker in `built` the node of its application's pod.
     pub(crate) async fn place_movers(&self, built: &mut Built<'_>) {
         let (verified, key) = (&built.verified, built.verified.key());
         let (spec, role) = (verified.spec(), verified.placement().role);
@@ -81,7 +81,8 @@ impl Copies<'_> {
             return;
         }
         let is_source = spec.has_source_in(&self.stores.cluster.member);
-        let follows_pods = (is_source || spec.is_whole()) && role.is_some_and(Role::serves);
+        let has_pods = role.is_some_and(Role::serves) || verified.creates_pods_early();
+        let follows_pods = (is_source || spec.is_whole()) && has_pods;
         let is_unready = self
             .stores
             .workloads
@@ -111,7 +112,7 @@ impl Copies<'_> {
             if is_away {
                 mover.object["spec"]["replicas"] = json!(0);
             }
-            if !role.is_some_and(Role::serves) {
+            if !has_pods {
                 continue;
             }
             let (running, workloads) = (

@@ -104,6 +104,7 @@ impl Copies<'_> {
     fn due_polls(&self, room: usize) -> Vec<Poll> {
         let mut polls = Vec::new();
         self.stores.workloads.for_each(|key, state| {
+            let taker_since = state.early.as_ref().map(|early| early.since);
             for watched in &mut state.copies {
                 if watched.is_asked && watched.report(Instant::now()) {
                     self.stores.work_queue.mark(key.clone());
@@ -117,7 +118,8 @@ impl Copies<'_> {
                         handover: watched.awaited_handover(),
                         token: watched.awaited_token(),
                         needs_copy: watched.take_new_result()
-                            | watched.lacks_last_writes(Instant::now()),
+                            | watched.lacks_last_writes(Instant::now())
+                            | watched.take_preparation(taker_since),
                     });
                 }
             }

@@ -41,6 +41,19 @@ const LOST: &str = "lost";
 /// objects.
 const JOBS: &str = "jobs";
 
+/// The value of `admits` in a closed hold that admits the pods whose fences wait.
+const WAITING: &str = "Waiting";
+
+/// Returns the `ConfigMap` `wanted` with the records in the `data` of the present `ConfigMap`.
+fn with_records(mut wanted: Value, data: &Value) -> Value {
+    for key in [FOLLOWED, JOBS] {
+        if let Some(value) = data.get(key) {
+            wanted["data"][key] = value.clone();
+        }
+    }
+    wanted
+}
+
 /// The hold of one workload. If a method returns `Some`, the string says what the caller must wait
 /// for.
 pub(crate) struct HoldClient<'a> {
@@ -59,6 +72,15 @@ impl HoldClient<'_> {
     /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the
     /// volumes while the hold is closed.
     pub(crate) async fn close(&self, follows: bool) -> StepResult {
+        self.close_on(follows, |_| true).await
+    }
+
+    /// Denies new pods, and deletes those running pods that match `is_due`.
+    pub(crate) async fn close_on(
+        &self,
+        follows: bool,
+        is_due: impl Fn(&Value) -> bool,
+    ) -> StepResult {
         let found = self.config_map().await?.unwrap_or_default();
         let mut closed = self.closed(self.has_fences && found[FENCED] == "true");
         if follows || found[FOLLOWED] == "true" {
@@ -82,7 +104,7 @@ impl HoldClient<'_> {
             self.hold.covers_task(pod) || jobs.iter().any(|name| job == name)
         };
         let mut pods = self.running_pods().await?;
-        pods.retain(|pod| self.hold.covers(pod) || is_task(pod));
+        pods.retain(|pod| (self.hold.covers(pod) || is_task(pod)) && is_due(pod));
         for pod in pods.iter().filter(|pod| !fields::is_deleting(pod)) {
             self.objects
                 .delete_pod(pod, Actor::of(self.cluster))
@@ -98,6 +120,36 @@ impl HoldClient<'_> {
                 }
             }
         })
+    }
+
+    /// Admits the pods that wait behind their fences, once the hold is closed and no pod is left. A
+    /// hold that requires no fences stays closed.
+    pub(crate) async fn admit_waiting(&self) -> StepResult {
+        let found = self.config_map().await?.unwrap_or_default();
+        if found["admits"] == WAITING {
+            // The API server may have denied a pod just after the change.
+            let now_ms = self.cluster.clock.now_ms();
+            return self
+                .wake(|set| is_wake_due(set, now_ms))
+                .await
+                .map(|()| Done);
+        }
+        let closing = self.close(true).await?;
+        if !closing.is_done() || !self.has_fences || found[FENCED] != "true" {
+            return Ok(closing);
+        }
+        let closed = self.config_map().await?.unwrap_or_default();
+        self.put(&self.waiting(&closed)).await?;
+        self.wake(|set| set["spec"]["replicas"] != 0).await?;
+        Ok(Done)
+    }
+
+    /// The `ConfigMap` that admits waiting pods, with the records of the `closed` hold.
+    fn waiting(&self, closed: &Value) -> Value {
+        with_records(
+            self.completed(self.hold.open_to_waiting(self.key), true),
+            closed,
+        )
     }
 
     /// The names of the Jobs of the release's hooks and custom objects. The admission policy cannot
@@ -213,16 +265,13 @@ impl HoldClient<'_> {
         let data = &found.data["data"];
         let is_closed =
             data["admits"].is_null() && (data["selectors"] != "" || data["claims"] != "");
-        let mut wanted = if is_closed {
-            self.closed(is_fenced)
+        let mut wanted = if data["admits"] == WAITING && is_fenced {
+            self.waiting(data)
+        } else if data["admits"] == WAITING || is_closed {
+            with_records(self.closed(is_fenced), data)
         } else {
-            self.opened(is_fenced, data["wasClosed"] == "true")
+            with_records(self.opened(is_fenced, data["wasClosed"] == "true"), data)
         };
-        for key in [FOLLOWED, JOBS] {
-            if let Some(value) = data.get(key) {
-                wanted["data"][key] = value.clone();
-            }
-        }
         if wanted["data"] == *data {
             return Ok(());
         }

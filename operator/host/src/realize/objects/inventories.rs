@@ -69,6 +69,24 @@ impl<'a> Inventories<'a> {
         Ok(())
     }
 
+    /// Stores whether the workload's pods have to wait behind their fences.
+    pub(crate) async fn set_holds_pods(
+        &self,
+        key: &WorkloadKey,
+        holds_pods: bool,
+    ) -> Result<(), CallError> {
+        let changed = self.read(key, |known| {
+            (known.holds_pods != holds_pods).then(|| Inventory {
+                holds_pods,
+                ..known.clone()
+            })
+        });
+        match changed.flatten() {
+            Some(changed) => self.store(key, changed).await,
+            None => Ok(()),
+        }
+    }
+
     /// The workload's objects that have Hanse's marks.
     pub(crate) fn marked(&self, key: &WorkloadKey) -> Vec<(ObjectId, ScalePath)> {
         self.lock().get(key).map_or_default(Inventory::marked)

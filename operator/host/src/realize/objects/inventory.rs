@@ -86,6 +86,10 @@ pub(crate) struct Inventory {
     /// The last epoch at which this member was the primary of `spec.data` and stayed ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) worked: Option<Epoch>,
+    /// Whether the application's pods may exist, and must not start. No operator lets their fences
+    /// start them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) holds_pods: bool,
     /// The terms on which the workload outlasts this member's lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) permit: Option<Box<Permit>>,
@@ -184,6 +188,13 @@ pub struct Permit {
 /// The permit of `key`, as the API server has it.
 pub async fn stored_permit(maps: &Api<ConfigMap>, key: &WorkloadKey) -> Option<Box<Permit>> {
     find_in(maps, key).await.ok()??.permit
+}
+
+/// Whether the pods of `key` must not start, as the API server has it.
+pub async fn holds_pods(maps: &Api<ConfigMap>, key: &WorkloadKey) -> Result<bool, CallError> {
+    Ok(find_in(maps, key)
+        .await?
+        .is_some_and(|inventory| inventory.holds_pods))
 }
 
 fn is_blank(stay: &Stay) -> bool {

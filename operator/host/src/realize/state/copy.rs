@@ -2,6 +2,7 @@
 
 mod pace;
 mod parts;
+mod period;
 pub(crate) mod start;
 
 use std::{net::IpAddr, time::Duration};
@@ -9,7 +10,7 @@ use std::{net::IpAddr, time::Duration};
 use hanse_core::{
     data::{CopyReport, LogPosition, Probe, QuorumOrders, Role, Sample},
     id::Epoch,
-    workload::{Consistency, DataDriver},
+    workload::{Consistency, DataDriver, DataRules},
 };
 use tokio::time::Instant;
 
@@ -42,9 +43,11 @@ const HANDOVER_COPIES: u32 = 3;
 /// out for good.
 const PROOF_WITHIN: Duration = Duration::from_secs(30);
 
-/// The time that kube-proxy gets to route the local clients of a database to the gateway, before
-/// that database stops.
-const CALLERS_MOVED_WITHIN: Duration = Duration::from_millis(1_200);
+/// A taker whose copy is older than this time fetches a new copy before the primary stops.
+const RECENT: Duration = Duration::from_secs(10);
+
+/// The longest wait for that copy. The owner's choice of a primary lasts twice as long.
+const RECENT_WITHIN: Duration = Duration::from_mins(1);
 
 /// The delay before a follower's `Cluster` is edited to fetch the last writes of a handover. Most
 /// followers have those writes already, and the edit delays their promotion by a second.
@@ -73,9 +76,8 @@ pub(crate) struct CopyTarget {
     pub(crate) namespace: String,
     /// The label selector of each pod that has a part of the copy.
     pub(crate) selectors: Vec<String>,
-    max_loss: Duration,
+    rules: Box<DataRules>,
     reached_for: Duration,
-    consistency: Consistency,
     quorum: Option<Box<QuorumOrders>>,
     /// The number of the workload's jobs that have completed.
     completed: usize,
@@ -101,12 +103,16 @@ pub(crate) struct CopyState {
     pub(crate) is_asked: bool,
     /// The number of completed jobs at the last poll.
     polled_results: usize,
+    /// When this follower became the taker, as of the last poll.
+    taker_since: Option<Instant>,
     /// When the primary was first seen to be frozen.
     frozen_since: Option<Instant>,
     /// Whether the placement's objects are ready.
     is_ready: bool,
     pub(crate) start: Start,
     pace: TransferRate,
+    /// The automatic interval, and the time that the last copy took.
+    period: Option<(Duration, Duration)>,
     failures: u32,
     refuses_writes: bool,
     /// When a source was first seen to refuse writes.
@@ -174,9 +180,8 @@ impl CopyTarget {
                 .into_iter()
                 .map(|(_, selector)| selector)
                 .collect(),
-            max_loss: spec.data.as_ref()?.max_loss(),
+            rules: spec.data.clone()?,
             reached_for: REACHED_FOR + Duration::from_secs(spec.grace_seconds().into()),
-            consistency: spec.data.as_ref()?.consistency,
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
             is_host_frozen: placement
@@ -214,9 +219,10 @@ impl CopyTarget {
 /// For how long a `Cluster` keeps its former role.
 pub(crate) fn edit_delay(role: Role) -> Duration {
     match role {
-        Role::Source => CALLERS_MOVED_WITHIN,
         Role::Follower { handover: Some(_) } => FETCHES_AFTER,
-        Role::Primary | Role::Follower { handover: None } | Role::Diverged => Duration::ZERO,
+        Role::Primary | Role::Source | Role::Follower { handover: None } | Role::Diverged => {
+            Duration::ZERO
+        }
     }
 }
 
@@ -239,6 +245,25 @@ impl CopyState {
         self.copy.reaches_primary && self.age_at(now).is_some_and(is_older)
     }
 
+    /// Whether a mover that became the taker at `since` has yet to fetch a recent copy. A copy that
+    /// fails may never be complete while the application writes.
+    pub(crate) fn lacks_copy_after(&self, since: Instant) -> bool {
+        let waited = since.elapsed();
+        self.target.probe.copy_now.is_some()
+            && self.target.handover().is_none()
+            && waited < RECENT_WITHIN
+            && !self.copy.is_busy
+            && self
+                .age_at(Instant::now())
+                .is_some_and(|age| age > waited + RECENT)
+    }
+
+    /// Whether a follower is to copy at once, because it has become the taker since the last call.
+    pub(crate) fn take_preparation(&mut self, taker_since: Option<Instant>) -> bool {
+        let before = std::mem::replace(&mut self.taker_since, taker_since);
+        before != taker_since && taker_since.is_some_and(|since| self.lacks_copy_after(since))
+    }
+
     fn new(target: CopyTarget) -> Self {
         let now = Instant::now();
         let copy = CopyReport {
@@ -252,10 +277,12 @@ impl CopyState {
             due: now,
             is_asked: false,
             polled_results: 0,
+            taker_since: None,
             frozen_since: None,
             is_ready: true,
             start: Start::default(),
             pace: TransferRate::default(),
+            period: None,
             failures: 0,
             refuses_writes: false,
             stopped: None,
@@ -400,6 +427,11 @@ impl CopyState {
         }
     }
 
+    fn max_loss(&self) -> Duration {
+        let interval = self.period.map_or(Duration::ZERO, |(interval, _)| interval);
+        self.target.rules.max_loss_at(interval)
+    }
+
     fn age_at(&self, now: Instant) -> Option<Duration> {
         let (then, age) = self.age?;
         Some(age.saturating_add(now.saturating_duration_since(then)))
@@ -407,6 +439,7 @@ impl CopyState {
 
     fn note_sample(&mut self, sample: Sample, began: Instant) {
         self.refuses_writes = sample.is_writable == Some(false);
+        self.period = sample.log.pace;
         if self.refuses_writes {
             self.stopped.get_or_insert(began);
         } else if sample.is_writable == Some(true) {
@@ -415,8 +448,8 @@ impl CopyState {
         // Some `Live` copies of a busy application are incomplete. The last complete copy protects
         // the application while that copy is recent.
         let is_bridged = sample.is_busy
-            && self.target.consistency == Consistency::Live
-            && sample.age.is_some_and(|age| age <= self.target.max_loss);
+            && self.target.rules.consistency == Consistency::Live
+            && sample.age.is_some_and(|age| age <= self.max_loss());
         self.copy.problem = sample.problem.filter(|_| !is_bridged);
         // A database whose query has failed answers without its gauges.
         let has_gauges = sample.position > 0 || sample.timeline > 0;
@@ -477,7 +510,7 @@ impl CopyState {
 
     /// Whether a mover that reports no problem may still be making the last copy of a handover.
     fn is_finishing_handover(&self, now: Instant) -> bool {
-        let limit = self.target.max_loss * HANDOVER_COPIES;
+        let limit = self.max_loss() * HANDOVER_COPIES;
         self.target.probe.copy_now.is_some()
             && self.target.handover().is_some()
             && self.copy.problem.is_none()
@@ -487,9 +520,7 @@ impl CopyState {
     /// Updates the report with the copy's state at `now`, if a new report is due. Returns whether
     /// it was due.
     pub(crate) fn report(&mut self, now: Instant) -> bool {
-        self.copy.is_current = self
-            .age_at(now)
-            .is_some_and(|age| age <= self.target.max_loss);
+        self.copy.is_current = self.age_at(now).is_some_and(|age| age <= self.max_loss());
         // The leader abandons a handover to a copy that is neither current nor busy.
         self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
         self.start.advance(now - self.since);

@@ -49,8 +49,9 @@ const PUBLISHED_WITHIN: Duration = Duration::from_mins(10);
 /// The host names of one workload.
 #[derive(Default)]
 pub(super) struct TrafficState {
-    /// The targets by host name. A standby has no targets.
+    /// The targets by host name. A standby has targets only if it has a copy of the data.
     targets: BTreeMap<String, TrafficTarget>,
+    is_standby: bool,
     /// The objects that store ACME challenges, as in the inventory. A standby orders its
     /// certificates too.
     challenge_stores: BTreeMap<String, ObjectId>,
@@ -79,6 +80,8 @@ struct TrafficTarget {
 pub(crate) struct TargetStatus {
     pub(crate) addresses: BTreeSet<IpAddr>,
     pub(crate) ready: Option<u32>,
+    /// Whether the placement is ready only once the target has an address.
+    pub(crate) is_awaited: bool,
 }
 
 impl Workloads {
@@ -91,7 +94,9 @@ impl Workloads {
             return;
         };
         let targets = spec.traffic.iter().filter_map(|route| {
-            let manifest = spec.target_of(route).filter(|_| !is_standby)?;
+            let manifest = spec
+                .target_of(route)
+                .filter(|_| !is_standby || spec.data.is_some())?;
             let ids = |group: Vec<_>| {
                 group
                     .into_iter()
@@ -116,6 +121,7 @@ impl Workloads {
         self.update(verified.key(), |state| {
             let exposure = state.exposure.get_or_insert_default();
             exposure.targets = targets.collect();
+            exposure.is_standby = is_standby;
             exposure.challenge_stores = verified.challenge_stores();
             exposure.leaving_since = None;
             exposure.unlisted_since = None;
@@ -220,7 +226,12 @@ impl Workloads {
             let targets = exposure.targets.iter().map(|(host, target)| {
                 let status = TargetStatus {
                     addresses: exposure.addresses(target, live, public),
-                    ready: target.ready(live),
+                    ready: if exposure.is_standby {
+                        Some(0)
+                    } else {
+                        target.ready(live)
+                    },
+                    is_awaited: !exposure.is_standby,
                 };
                 (host.clone(), status)
             });

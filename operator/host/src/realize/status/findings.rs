@@ -54,6 +54,8 @@ pub(crate) struct Findings {
     /// Why a failover from or to this member would not work as specified. It does not keep the
     /// placement from being ready.
     pub(crate) unprepared: Option<String>,
+    /// Whether the pods of a taker wait behind their fences, so that the primary may stop.
+    pub(crate) pods_wait: bool,
     /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
 }

@@ -31,7 +31,14 @@ impl Reporter<'_> {
     ) -> PlacementReport {
         let workloads = self.stores.workloads;
         let ids = self.stores.inventories.marked(key).into_iter();
+        // A follower is ready although its early pods are not.
+        let early = if placement.prepared {
+            workloads.early_objects(key)
+        } else {
+            Vec::new()
+        };
         let mut live: Vec<_> = ids
+            .filter(|(id, _)| !early.contains(id))
             .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
             .map(|(id, scale)| {
                 let mut live = self.stores.live.get(&id);

@@ -181,8 +181,13 @@ fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: Ho
         signer,
     } = host_names;
     let mut by_name = BTreeMap::new();
-    for (host, TargetStatus { addresses, ready }) in targets {
-        if report.phase == PlacementPhase::Ready && addresses.is_empty() {
+    for (host, target) in targets {
+        let TargetStatus {
+            addresses,
+            ready,
+            is_awaited,
+        } = target;
+        if report.phase == PlacementPhase::Ready && is_awaited && addresses.is_empty() {
             report.phase = PlacementPhase::Applied;
             report.message =
                 format!("the target of '{host}' has no address from its load balancer yet");
@@ -234,6 +239,7 @@ mod tests {
                 TargetStatus {
                     addresses,
                     ready: None,
+                    is_awaited: true,
                 },
             )]
             .into(),

@@ -60,7 +60,7 @@ fn spec_of(slice: &Slice, key: &WorkloadKey) -> Option<(Arc<WorkloadSpec>, bool)
 }
 
 impl Rounds<'_> {
-    /// Gives each port without a local pod the callers that its pods would admit here.
+    /// Gives each port that may be called through the gateway the callers that its pods would admit here.
     pub(super) fn admit_callers(&self, namespace: &str, table: &mut Table) {
         let Some(slice) = self.uplink.slice().borrow().clone() else {
             return;
@@ -73,7 +73,10 @@ impl Rounds<'_> {
         };
         for (name, service) in &table.view.services {
             // kube-proxy may still send callers to the gateway while the pod of a `Single` arrives.
-            let is_forwarded = table.needs_gateway(name)
+            // A move of data has to fail no request, also just before and after that time.
+            let placement = slice.placements.get(&service.workload);
+            let is_forwarded = placement.is_some_and(|it| it.role.is_some())
+                || table.needs_gateway(name)
                 || table.awaits_pod(name)
                 || self.leads_to_gateway(namespace, name);
             let Some((spec, is_here)) = is_forwarded

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use hanse_core::{
-    data::{DATABASE_LABEL, Role},
+    data::Role,
     gateway::{Addressing, SharedService, Table},
 };
 use hanse_crds::names;
@@ -89,8 +89,8 @@ impl Rounds<'_> {
             let key = (namespace.to_owned(), objects::slice_name(name));
             let is_arriving = table.awaits_pod(name) && self.watches.slices.get(&key).is_some();
             // The gateway hides the addresses of clients from outside, so it joins no local pods
-            // that still serve, except a database that leaves.
-            let is_passing = is_arriving || service.is_here && self.hands_database_over(service);
+            // that still serve, except those of a primary that is about to stop.
+            let is_passing = is_arriving || self.is_leaving(service);
             let slice = if !(table.needs_gateway(name) || is_passing) || withheld.contains(name) {
                 None
             } else if service.addressing == Addressing::Headless {
@@ -103,11 +103,11 @@ impl Rounds<'_> {
         result
     }
 
-    /// Whether `service` leads to a database that this member is handing over.
-    fn hands_database_over(&self, service: &SharedService) -> bool {
+    /// Whether `service` leads to local pods of a workload that this member is handing over.
+    fn is_leaving(&self, service: &SharedService) -> bool {
         let slice = self.uplink.slice().borrow().clone();
         let role = slice.and_then(|slice| slice.placements.get(&service.workload)?.role);
-        role == Some(Role::Source) && !service.shape.selector[DATABASE_LABEL].is_null()
+        role == Some(Role::Source) && service.is_here && service.addressing == Addressing::ClusterIp
     }
 
     /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither

@@ -11,12 +11,14 @@ fn target(driver: DataDriver, role: Role) -> CopyTarget {
         probe: &driver.declaration().probe,
         namespace: String::new(),
         selectors: Vec::new(),
-        max_loss: Duration::from_secs(30),
+        rules: Box::new(DataRules {
+            max_loss: Some("30s".to_owned()),
+            ..DataRules::default()
+        }),
         reached_for: REACHED_FOR,
         quorum: None,
         completed: 0,
         is_host_frozen: false,
-        consistency: Consistency::Live,
         has_barrier: false,
         cluster: None,
         delays_edit: false,
