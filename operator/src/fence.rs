@@ -8,6 +8,7 @@
 
 mod gateways;
 mod pause;
+mod readiness;
 
 use std::{collections::BTreeMap, env, fs, net::SocketAddr, time::Duration};
 
@@ -20,7 +21,7 @@ use futures::{
 use hanse_core::{
     data::ASSIGNED_USER_VARIABLE,
     fence::{Duty, Extension, FIRST_ANSWER_WITHIN, Fence, Pass, Question, SignedGateways},
-    workload::{FENCE_POD_VARIABLE, fence_name},
+    workload::{FENCE_POD_VARIABLE, FENCE_WAITS_SECONDS, FENCE_WAITS_VARIABLE, fence_name},
 };
 use parking_lot::Mutex;
 use rustix::{
@@ -37,7 +38,7 @@ use tracing::{info, warn};
 use crate::{
     cluster::Failures,
     environment::http_builder,
-    ops::passes::{EXTENSION_HEADER, GATEWAYS_HEADER},
+    ops::passes::{EXTENSION_HEADER, GATEWAYS_HEADER, LEAVE_HEADER, WAIT_HEADER},
     settings::FenceArguments,
 };
 
@@ -55,6 +56,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long one run of the startup probe keeps asking.
+const WAITS_FOR: Duration = Duration::from_secs(FENCE_WAITS_SECONDS - 5);
 
 /// The parent of all kernel threads. A container that sees this process sees the processes of the
 /// whole machine.
@@ -81,15 +85,13 @@ pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
         name: pod.map(|pod| fence_name(&pod, geteuid().as_raw().into())),
         fence: Mutex::new(Fence::new(arguments.grace, FIRST_ANSWER_WITHIN)),
         started: Instant::now(),
+        starts: arguments.once && env::var_os(FENCE_WAITS_VARIABLE).is_some(),
+        told_to_wait: Mutex::default(),
+        told_to_leave: Mutex::default(),
         arguments,
     };
     if operators.arguments.once {
-        // A resolver that does not answer would outlast the probe's timeout.
-        if operators.ask_any().await.is_ok() {
-            return Ok(());
-        }
-        operators.find().await;
-        return operators.ask_any().await;
+        return await_pass(&operators).await;
     }
     others()?;
     pause::start().context("failed to start a thread")?;
@@ -102,9 +104,34 @@ pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
     tokio::join!(
         asking,
         gateways::keep_asking(&operators),
-        guard(&operators.fence, operators.started)
+        readiness::serve(&operators.told_to_leave),
+        guard(
+            &operators.fence,
+            operators.started,
+            operators.arguments.grace.is_zero()
+        )
     );
     Ok(())
+}
+
+/// The startup probe. It keeps asking while an operator says that the pod has to wait, so that the
+/// pod starts without a further period of the probe.
+async fn await_pass(operators: &Operators) -> anyhow::Result<()> {
+    // A resolver that does not answer would outlast the probe's timeout.
+    if operators.ask_any().await.is_ok() {
+        return Ok(());
+    }
+    operators.find().await;
+    loop {
+        let answer = operators.ask_any().await;
+        let wait = operators.told_to_wait.lock().take();
+        match wait {
+            Some(wait) if answer.is_err() && operators.started.elapsed() < WAITS_FOR => {
+                sleep(wait).await;
+            }
+            Some(_) | None => return answer,
+        }
+    }
 }
 
 /// The operators of this pod's member, and the state that their answers make.
@@ -117,6 +144,12 @@ struct Operators {
     fence: Mutex<Fence>,
     /// Time zero of `fence`.
     started: Instant,
+    /// Whether a pass starts the containers of an application.
+    starts: bool,
+    /// The time until the next question, if an operator has refused a pass only for now.
+    told_to_wait: Mutex<Option<Duration>>,
+    /// When an operator last said that the pod is about to stop.
+    told_to_leave: Mutex<Option<Instant>>,
 }
 
 impl Operators {
@@ -154,12 +187,17 @@ impl Operators {
             .as_ref()
             .map(|name| format!("&fence={name}&epoch={}", self.fence.lock().epoch().0));
         let url = format!(
-            "http://{address}/fence?workload={workload}&nonce={}{}",
+            "http://{address}/fence?workload={workload}&nonce={}{}{}",
             question.nonce,
-            asker.unwrap_or_default()
+            asker.unwrap_or_default(),
+            if self.starts { "&starts=true" } else { "" }
         );
         let asked = self.started.elapsed();
         let answer = self.client.get(url).send().await?;
+        if let Some(wait) = header(&answer, WAIT_HEADER).map(Duration::from_millis) {
+            *self.told_to_wait.lock() = Some(wait.clamp(LOOK_EVERY, ASK_EVERY));
+        }
+        let leaves = answer.headers().contains_key(LEAVE_HEADER);
         let extension = header::<Extension>(&answer, EXTENSION_HEADER)
             .filter(|extension| extension.answers(key, &question));
         let gateways = header::<SignedGateways>(&answer, GATEWAYS_HEADER)
@@ -177,6 +215,9 @@ impl Operators {
         }
         let left = left?;
         fence.heard(asked, left);
+        if leaves {
+            *self.told_to_leave.lock() = Some(Instant::now());
+        }
         // Twice within the time that is left, so that one lost answer ends nothing.
         Ok(self.started + asked + (left / 3).clamp(LOOK_EVERY, ASK_EVERY))
     }
@@ -277,7 +318,8 @@ async fn keep_asking(operators: &Operators) {
 }
 
 /// Freezes the processes of the pod while they may not run, and ends them once they will not go on.
-async fn guard(fence: &Mutex<Fence>, started: Instant) {
+/// With a hard stop, a restarted fence freezes them until its first pass.
+async fn guard(fence: &Mutex<Fence>, started: Instant, stops_hard: bool) {
     let (mut signals, mut frozen) = (Signals::default(), Vec::new());
     loop {
         let now = started.elapsed();
@@ -296,6 +338,8 @@ async fn guard(fence: &Mutex<Fence>, started: Instant) {
                 frozen.clear();
                 if had_pass {
                     pause::thaw();
+                } else if stops_hard {
+                    pause::freeze();
                 }
                 // An answer may take the extension back.
                 sleep(ends.saturating_sub(now).min(LOOK_EVERY)).await;

@@ -55,7 +55,7 @@ use crate::{
 };
 
 /// A new connection to a `Single` without a pod waits this long, which outlasts a planned move.
-const HELD_FOR: Duration = Duration::from_secs(20);
+const HELD_FOR: Duration = Duration::from_mins(1);
 
 /// How long it accepts connections after SIGTERM, until kube-proxy and load balancers have dropped
 /// this pod.

@@ -15,7 +15,7 @@ use hanse_core::{
     id::{PublicKey, WorkloadKey},
     workload::fence_name,
 };
-use hanse_operator::ops::passes::{Answer, Asker};
+use hanse_operator::ops::passes::{Answer, Asker, Awaited};
 use serde_json::Value;
 
 use self::gateways::Gateways;
@@ -38,6 +38,10 @@ pub enum Flaw {
     PromiseAfterStart,
     /// A fence takes an earlier promise for the answer to a new question.
     OldPromise,
+    /// A fence starts its pod in a follower.
+    StartInFollower,
+    /// A fence starts its pod in a new primary, before the operator has released that pod.
+    StartBeforeRelease,
 }
 
 /// A member, and a Deployment in it.
@@ -52,6 +56,8 @@ struct PodFence {
     member_key: PublicKey,
     clock: MachineClock,
     state: Fence,
+    /// Whether its startup probe has had a pass.
+    has_started: bool,
     next_question: Duration,
     last_promise: Option<(Question, Extension)>,
 }
@@ -159,6 +165,7 @@ impl Fences {
             member_key: variable("HANSE_FENCE_KEY")?.parse().ok()?,
             clock,
             state: Fence::new(Duration::ZERO, clock.now()),
+            has_started: false,
             next_question: Duration::ZERO,
             last_promise: None,
         })
@@ -178,6 +185,7 @@ impl Fences {
             let asker = Asker {
                 fence: Some(fence.name.clone()),
                 epoch: fence.state.epoch().0,
+                starts: !fence.has_started,
             };
             let asked = Asked {
                 place: place.clone(),
@@ -213,7 +221,13 @@ impl Fences {
     }
 
     /// Delivers an operator's answer.
-    pub(crate) fn hear(&mut self, asked: &Asked, answer: &Answer) {
+    pub(crate) fn hear(&mut self, asked: &Asked, answer: &Answer, awaited: Option<Awaited>) {
+        let is_held = match (awaited, self.flaw) {
+            (Some(Awaited::Placement), Some(Flaw::StartInFollower))
+            | (Some(Awaited::Release), Some(Flaw::StartBeforeRelease))
+            | (None, _) => false,
+            (Some(_), _) => true,
+        };
         let fence = self.pods.get_mut(&asked.place);
         let Some(fence) = fence.filter(|fence| fence.number == asked.number) else {
             return;
@@ -236,15 +250,14 @@ impl Fences {
             .and_then(|it| it.left(key, question))
         {
             fence.state.heard(asked.at, left);
+            fence.has_started |= !is_held;
         }
     }
 
     /// The Deployments in `member` whose fences let their pods run.
     fn passing(&self, member: &str) -> BTreeSet<Id> {
         let passing = self.pods.iter().filter(|((at, _), fence)| {
-            at == member
-                && fence.state.had_pass()
-                && fence.state.duty(fence.clock.now()) == Duty::Run
+            at == member && fence.has_started && fence.state.duty(fence.clock.now()) == Duty::Run
         });
         passing
             .map(|((_, deployment), _)| deployment.clone())

@@ -102,10 +102,11 @@ impl SimulatedMember {
         while let Some(questions) = self.scene.with(take) {
             for asked in questions {
                 let answer = passes.of(&asked.question, &asked.asker).await;
+                let awaited = passes.awaited(&asked.question, &asked.asker).await;
                 self.scene.with(|seen| {
                     seen.fences
                         .as_mut()
-                        .map(|fences| fences.hear(&asked, &answer))
+                        .map(|fences| fences.hear(&asked, &answer, awaited))
                 });
             }
             sleep(ANSWER_EVERY).await;

@@ -267,7 +267,12 @@ fn two_hundred_seeds_of_fences_have_two_writers_only_without_a_rule_of_the_promi
     let (passed, said) = simulate(&["--fences", "--seeds", "4..204"]);
     assert!(passed, "{said}");
     assert_is_needed(Mutation::KeepPromise, &["--fences"], 0..100);
-    for flaw in ["promise-after-start", "old-promise"] {
+    for flaw in [
+        "promise-after-start",
+        "old-promise",
+        "start-in-follower",
+        "start-before-release",
+    ] {
         let (passed, said) = simulate(&["--fences", "--seeds", "0..16", "--flaw", flaw]);
         assert!(!passed && said.contains(" and on "), "{flaw}: {said}");
     }

@@ -46,7 +46,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    passes::{Asker, EXTENSION_HEADER, GATEWAYS_HEADER, Passes},
+    passes::{Asker, EXTENSION_HEADER, GATEWAYS_HEADER, LEAVE_HEADER, Passes, WAIT_HEADER},
     readiness::Readiness,
     shell_proxy::{self, Lasting},
 };
@@ -159,6 +159,20 @@ async fn fence(
         return (StatusCode::FORBIDDEN, "this operator is not attached yet\n").into_response();
     };
     let answer = passes.of(&question, &asker).await;
+    if answer.pass.is_ok()
+        && let Some(awaited) = passes.awaited(&question, &asker).await
+    {
+        let message = format!("{}\n", awaited.message());
+        return (
+            StatusCode::FORBIDDEN,
+            [(WAIT_HEADER, awaited.retry_ms())],
+            message,
+        )
+            .into_response();
+    }
+    let leave = passes
+        .is_leaving(&question, &asker)
+        .then_some([(LEAVE_HEADER, "true")]);
     let header = answer
         .extension
         .map(|extension| [(EXTENSION_HEADER, json!(extension).to_string())]);
@@ -166,7 +180,7 @@ async fn fence(
         .gateways
         .map(|gateways| [(GATEWAYS_HEADER, json!(gateways).to_string())]);
     match answer.pass {
-        Ok(pass) => (header, gateways, Json(pass)).into_response(),
+        Ok(pass) => (header, gateways, leave, Json(pass)).into_response(),
         Err(why) => (StatusCode::FORBIDDEN, header, gateways, format!("{why}\n")).into_response(),
     }
 }

@@ -15,13 +15,23 @@ use kube::Api;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::{realize::stored_permit, settings::Settings, uplink::Uplink};
+use crate::{
+    realize::{holds_pods, stored_permit},
+    settings::Settings,
+    uplink::Uplink,
+};
 
 /// The header of an answer that has the [`Extension`], as JSON.
 pub(crate) const EXTENSION_HEADER: &str = "hanse-extension";
 
 /// The header of an answer that has the [`SignedGateways`], as JSON.
 pub(crate) const GATEWAYS_HEADER: &str = "hanse-gateways";
+
+/// The header of a refusal that ends by itself. It has the milliseconds until the next question.
+pub(crate) const WAIT_HEADER: &str = "hanse-wait";
+
+/// The header of an answer that tells the fence to take its pod out of all Services.
+pub(crate) const LEAVE_HEADER: &str = "hanse-leave";
 
 /// The port at which the chart's gateway pods answer fences.
 const GATEWAY_PORT: u16 = 7444;
@@ -54,6 +64,40 @@ pub struct Asker {
     /// The epoch of its extension.
     #[serde(default)]
     pub epoch: u64,
+    /// Whether the pass would start the containers of an application.
+    #[serde(default)]
+    pub starts: bool,
+}
+
+/// Why an application's pod may exist here, but not start.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Awaited {
+    /// This member is a follower.
+    Placement,
+    /// The acting operator waits for the end of its promises, for its movers, or for the promotion
+    /// of its database.
+    Release,
+}
+
+impl Awaited {
+    /// A mover needs about a second for its new role, so a pod loses no time by hearing of the
+    /// placement that late.
+    pub(crate) fn retry_ms(self) -> &'static str {
+        match self {
+            Self::Placement => "600",
+            Self::Release => "150",
+        }
+    }
+
+    pub(crate) fn message(self) -> &'static str {
+        match self {
+            Self::Placement => "this pod waits until its member takes the workload over",
+            Self::Release => {
+                "this pod waits until the former primary has stopped and the data takes writes"
+            }
+        }
+    }
 }
 
 #[doc(hidden)]
@@ -102,6 +146,51 @@ impl Passes {
             gateway: name.map(|name| format!("{name}-ip.{namespace}.svc:{GATEWAY_PORT}")),
             ..self
         }
+    }
+
+    /// Why a pass must not start the pod that asks. Call this after [`Self::of`]: a pod exists only
+    /// after the inventory has begun to hold it, so a later read shows that hold or its end.
+    #[doc(hidden)]
+    pub async fn awaited(&self, question: &Question, asker: &Asker) -> Option<Awaited> {
+        let (key, lease) = (&question.workload, self.uplink.lease_left());
+        let slice = self
+            .uplink
+            .slice()
+            .borrow()
+            .clone()
+            .filter(|_| asker.starts)?;
+        if let Some(placement) = slice.placements.get(key) {
+            let tenure = placement
+                .orders
+                .tenure
+                .as_ref()
+                .map(|orders| &orders.tenure);
+            let has_released = tenure.is_some_and(|tenure| !tenure.is_pending)
+                && lease >= slice.federation.timings.lease() / 2;
+            match placement.role? {
+                Role::Follower { .. } | Role::Diverged => return Some(Awaited::Placement),
+                Role::Primary if has_released => return None,
+                Role::Primary | Role::Source => {}
+            }
+        }
+        let held = timeout(READ_WITHIN, holds_pods(self.inventories.as_ref()?, key)).await;
+        (!matches!(held, Ok(Ok(false)))).then_some(Awaited::Release)
+    }
+
+    /// Whether the pod that asks is about to stop in a handover.
+    pub(crate) fn is_leaving(&self, question: &Question, asker: &Asker) -> bool {
+        let (key, slice) = (&question.workload, self.uplink.slice().borrow().clone());
+        let role = slice.and_then(|slice| slice.placements.get(key)?.role);
+        let pod = asker
+            .fence
+            .as_ref()
+            .and_then(|name| Some(name.rsplit_once('.')?.0));
+        let leaving = self.uplink.permits().leaving_pods.lock();
+        role == Some(Role::Source)
+            && leaving
+                .get(key)
+                .zip(pod)
+                .is_some_and(|(pods, pod)| pods.contains(pod))
     }
 
     /// A process without a slice gives no pass on any terms: a person may have declared its member
