@@ -267,7 +267,7 @@ fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
 /// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open,
 /// and give way in a full store.
 pub(crate) fn data_rules(consistency: &str) -> Value {
-    json!({"driver": "Volumes", "consistency": consistency, "rejoin": "Automatic", "keep": {"last": 5, "hourly": 3}})
+    json!({"driver": "Volumes", "interval": "Auto", "consistency": consistency, "rejoin": "Automatic", "keep": {"last": 5, "hourly": 3}})
 }
 
 /// Sets `failover.after`. With the default lease of 5 s, the default outlasts a cut of 10 s and the

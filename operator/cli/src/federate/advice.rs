@@ -38,7 +38,7 @@ const USUAL_GROUPS: [&str; 10] = [
 
 /// The seconds from a power loss until the containers start elsewhere, without the patience, with
 /// the default lease of 5 s.
-const WITH_HARD_STOP: u64 = 20;
+const WITH_HARD_STOP: u64 = 15;
 const WITHOUT_DATA: u64 = 5;
 /// Without a hard stop, the successor also waits for the grace period of the old pods.
 const BESIDE_THE_GRACE_PERIOD: u64 = 25;
@@ -487,7 +487,9 @@ fn expectations(draft: &WorkloadSpec, written: &Value) -> Vec<String> {
     if draft.database().is_some() {
         lines.push("A failover loses the commits that the follower has not received, usually of less than a second.".to_owned());
     }
-    if data.copies_volumes() {
+    if data.has_automatic_interval() {
+        lines.push("A failover loses the writes to volumes since the last copy. Hanse copies every 5 s, or less often if that would slow the application down.".to_owned());
+    } else if data.copies_volumes() {
         lines.push(format!(
             "A failover loses the writes to volumes of the last {} s, plus the time of one copy.",
             data.interval().as_secs()

@@ -6,7 +6,7 @@ use hanse_crds::{
     RolloutPhase, RolloutStatus, StandbyStatus, Survives,
     condition::{
         COMPLIANT, DELETED_ELSEWHERE, NAMESPACE_RENAMED, OPERATORS_AWAY, PLACED, PROGRESSING,
-        PROTECTED, READY, RECOVERING, STALLED, SURVIVABLE,
+        PROTECTED, READY, RECOVERING, SLOW_COPIES, STALLED, SURVIVABLE,
     },
 };
 use k8s_openapi::{
@@ -267,7 +267,10 @@ impl WorkloadRow {
             });
         let at_risk = lacks_copy.or_else(|| pin_of(workload)).or(at_risk);
         let renamed = protected
-            .filter(|it| it.status == ConditionStatus::True && it.reason == NAMESPACE_RENAMED)
+            .filter(|it| {
+                it.status == ConditionStatus::True
+                    && [NAMESPACE_RENAMED, SLOW_COPIES].contains(&it.reason.as_str())
+            })
             .map(|it| clean(&it.message));
         let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;

@@ -324,7 +324,14 @@ impl Observer<'_> {
             .filter(|owned| !owned.removed)
             .map(|owned| &*owned.spec);
         let definitions = self.definitions;
-        let spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
+        let mut spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
+        // A member of an earlier release would refuse the workload, and so lose its copy.
+        let data = spec.as_mut().ok().and_then(|spec| spec.data.as_mut());
+        if let Some(data) =
+            data.filter(|data| data.has_automatic_interval() && !knows_automatic_intervals(slice))
+        {
+            data.fix_interval();
+        }
         let mut written = Written::read(object, &slice.federation.id, spec);
         if owned.is_some_and(|owned| owned.home != self.cluster.member) {
             // The fields that this cluster's definitions add to an unedited copy are no edit.
@@ -519,4 +526,14 @@ where
 {
     let found = optional(api.get_metadata(name)).await?;
     Ok(found.is_some_and(|found| found.metadata.deletion_timestamp.is_some()))
+}
+
+/// Whether the federation and each member that could follow know `data.interval: Auto`.
+fn knows_automatic_intervals(slice: &Slice) -> bool {
+    let hosts = slice
+        .members
+        .values()
+        .filter(|row| !row.lease.is_revoked() && !row.is_witness);
+    let mut levels = hosts.map(|row| row.level).chain([slice.federation.level]);
+    levels.all(|level| level >= hanse_core::level::Level::AUTOMATIC_INTERVALS)
 }

@@ -6,13 +6,13 @@ use hanse_core::{
     id::{MemberName, WorkloadKey},
     level::Level,
     reason::Reason,
-    slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
+    slice::{HostStanding, OwnedWorkload, PlacementPhase, Slice, Unprotected},
     source::Uncaptured,
     workload::{Consistency, DataRules},
 };
 use hanse_crds::{
     CopyState, CopyStatus, DataStatus, Exclusion, OlderCopy,
-    condition::{PROTECTED, READY},
+    condition::{PROTECTED, READY, SLOW_COPIES},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
@@ -26,6 +26,9 @@ const NAMED_EXCLUSIONS: usize = 3;
 
 const COMMITS_WAIT: &str = "commits wait, because no follower of the synchronous set is connected: see `status.data.copies`, or set \
     `data.commit: Local` to go on without a follower";
+
+const WHY_SLOW: &str = "the application changes so much data that more copies would take over a tenth of its time: set `data.maxLoss` \
+    to trade throughput for a shorter RPO, or a fixed `data.interval` to accept this RPO";
 
 /// `None` without `spec.data`, and before the first placement.
 pub(super) fn status(
@@ -271,15 +274,21 @@ fn with_current_copies(
         );
         return Finding::new(PROTECTED, false, "NoCopy", message);
     }
+    let pace = automatic_pace(owned, rules, members);
     let members: Vec<_> = members.iter().map(|name| name.as_str()).collect();
     let (members, most) = (members.join(", "), rules.max_loss().as_secs());
+    let lag = match &pace {
+        Some((pace, false)) => format!("a copy is current in {members}: {pace}"),
+        Some((pace, true)) => format!("a copy is current in {members}: {pace}; {WHY_SLOW}"),
+        None => format!("a copy is at most {most} s behind in {members}"),
+    };
     let message = if rules.has_quorum() {
         format!(
             "each acknowledged commit is in a follower; commits wait while no follower is connected, and these are current: {members}"
         )
     } else if rules.copies_volumes() && rules.consistency == Consistency::Live {
         format!(
-            "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: {}",
+            "{lag}; it is Live, so the copy of a database may not open: {}",
             remedies::for_consistency(key, &owned.spec, rules)
         )
     } else if let Some(claim) = owned
@@ -289,13 +298,41 @@ fn with_current_copies(
         .filter(|_| owned.spec.pauses_for_copies())
     {
         format!(
-            "a copy is at most {most} s behind in {members}; pods on several nodes share claim '{claim}', so its files are copied Live, \
+            "{lag}; pods on several nodes share claim '{claim}', so its files are copied Live, \
              just after the other claims"
         )
     } else {
-        format!("a copy is at most {most} s behind in {members}")
+        lag
     };
-    Finding::new(PROTECTED, true, "CopyCurrent", message)
+    let is_slow = pace.is_some_and(|(_, is_slow)| is_slow);
+    Finding::new(
+        PROTECTED,
+        true,
+        if is_slow { SLOW_COPIES } else { "CopyCurrent" },
+        message,
+    )
+}
+
+/// The remark of a follower about its automatic interval, and whether that interval is long.
+fn automatic_pace<'a>(
+    owned: &'a OwnedWorkload,
+    rules: &DataRules,
+    members: &[&MemberName],
+) -> Option<(&'a str, bool)> {
+    let reports = members
+        .iter()
+        .filter_map(|name| owned.hosts.get(*name)?.report.as_ref());
+    let ready = reports
+        .filter(|report| rules.has_automatic_interval() && report.phase == PlacementPhase::Ready);
+    let remarks = ready.filter_map(|report| {
+        let remark = report
+            .message
+            .split("; ")
+            .next()
+            .filter(|remark| !remark.is_empty())?;
+        Some((remark, report.causes.contains(&Cause::SlowCopies)))
+    });
+    remarks.min_by_key(|(_, is_slow)| *is_slow)
 }
 
 fn commits_wait(owned: &OwnedWorkload) -> bool {
