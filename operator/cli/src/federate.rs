@@ -9,8 +9,10 @@ mod take_over;
 use clap::Args;
 use hanse_core::{
     fields,
+    level::Level,
     workload::{GroupKind, Source, WorkloadSpec},
 };
+use hanse_crds::{Federation, names::FEDERATION_NAME};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::{
     Api, Client,
@@ -234,6 +236,12 @@ async fn spec_of(
         }
         _ => spec["data"] = data_rules("Live"),
     }
+    if spec["data"]["interval"] == "Auto"
+        && lacks_automatic_intervals(client).await
+        && let Some(data) = spec["data"].as_object_mut()
+    {
+        data.remove("interval");
+    }
     if has_database {
         spec["data"]["driver"] = json!("CloudNativePG");
     }
@@ -260,7 +268,7 @@ fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
     }
     draft.drop_unreliable_hard_stop();
     draft.complete_interval();
-    draft.choose_edition(None, hanse_core::level::Level::NEWEST);
+    draft.choose_edition(None, Level::NEWEST);
     Ok(draft)
 }
 
@@ -308,6 +316,21 @@ pub(crate) fn entrance(manifests: &[Value]) -> Result<Value, String> {
             found.len()
         )),
     }
+}
+
+/// Whether the federation is known to be below the level of `interval: Auto`. The CRD of 0.2.0
+/// refuses that value.
+async fn lacks_automatic_intervals(client: &Client) -> bool {
+    let api = Api::<Federation>::all(client.clone());
+    let found = federation::answer(
+        Asked::of("get", federation::FEDERATIONS),
+        api.get(FEDERATION_NAME),
+    )
+    .await;
+    let level = found
+        .ok()
+        .and_then(|found| u32::try_from(found.status?.level?).ok());
+    level.is_some_and(|level| Level(level) < Level::AUTOMATIC_INTERVALS)
 }
 
 /// Whether the driver of the claim's storage class has a default class for snapshots, and neither
