@@ -36,8 +36,7 @@ impl Copies<'_> {
                 (wanted.object, target.has_barrier) = (kept, true);
             }
         }
-        // The pods of a release stop with their database, so the database has no clients to wait
-        // for.
+        // The database of a release gets each role at once.
         let is_due = workloads.with_copy(key, target.epoch, |watched| {
             Some(watched.is_edit_due(target.role))
         });

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hanse_core::{
     fields,
+    health::labels_of_pods,
     id::WorkloadKey,
     workload::{ScaleTarget, Stage, running_fences},
 };
@@ -14,7 +15,10 @@ use serde_json::{Value, json};
 
 use super::Copies;
 use crate::realize::{
-    build::Built, ledger::LOOK_AGAIN, objects::id::ObjectId, state::front::selects,
+    build::Built,
+    ledger::LOOK_AGAIN,
+    objects::{Actor, Write, id::ObjectId},
+    state::front::selects,
     status::findings::Findings,
 };
 
@@ -130,7 +134,7 @@ impl Copies<'_> {
                 continue;
             }
             let cause = if explains {
-                self.trouble_of(&object, namespace).await
+                self.trouble_of(key, &object, namespace).await
             } else {
                 None
             };
@@ -142,21 +146,90 @@ impl Copies<'_> {
         Ok(None)
     }
 
-    async fn trouble_of(&self, object: &Value, namespace: &str) -> Option<String> {
+    /// Why the pods of `object` do not start, or why they cannot be created.
+    async fn trouble_of(
+        &self,
+        key: &WorkloadKey,
+        object: &Value,
+        namespace: &str,
+    ) -> Option<String> {
         let pods = self.stores.pods.of(self.stores.client, namespace).await?;
-        let labels = hanse_core::health::labels_of_pods(object)?;
-        let of_pod = pods.trouble(&labels, object["metadata"]["uid"].as_str()?);
-        let refusal =
-            fields::items(object, "/status/conditions").find(|it| it["type"] == "ReplicaFailure");
-        of_pod
-            .map(|wait| wait.message)
-            .or_else(|| Some(refusal?["message"].as_str()?.to_owned()))
+        let labels = labels_of_pods(object)?;
+        let admission = self
+            .stores
+            .inventories
+            .read(key, |known| known.source.as_ref()?.admission.clone());
+        let Some(admission) = admission.flatten() else {
+            let of_pod = pods.trouble(&labels, object["metadata"]["uid"].as_str()?);
+            let refusal = fields::items(object, "/status/conditions")
+                .find(|it| it["type"] == "ReplicaFailure");
+            return of_pod
+                .map(|wait| wait.message)
+                .or_else(|| Some(refusal?["message"].as_str()?.to_owned()));
+        };
+        // The controllers in a source may still show an earlier denial by the hold.
+        if let Some(wait) = pods.trouble(&labels, "") {
+            return Some(wait.message);
+        }
+        let pod = admission.test_pod(object)?;
+        let (id, actor) = (
+            ObjectId::of_object(namespace, &pod),
+            Actor::of(self.stores.cluster),
+        );
+        let tried = self
+            .stores
+            .objects
+            .write(&id, "v1", &pod, Write::TryCreate, actor);
+        tried.await.err().map(|error| error.to_string())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use hanse_core::workload::{FenceImage, FencedBy, Mode};
+
     use super::*;
+    use crate::realize::{
+        build::{build, verify::verify},
+        fixture::Case,
+        objects::inventory::Inventory,
+    };
+
+    /// The replicas of a fenced Deployment, and whether its pods may start in this round.
+    fn prepared(is_follower: bool, holds_pods: bool, awaits_promotion: bool) -> (Value, bool) {
+        let pod = json!({"containers": [{"name": "web", "image": "web"}]});
+        let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": 1, "template": {"spec": pod}}});
+        let mut case = Case::of(web).with_spec(|spec| {
+            spec.placement.mode = Mode::Single;
+            spec.failover.fencing = FencedBy::Sidecar;
+        });
+        case.placement.prepared = is_follower;
+        case.placement.orders.is_taker = is_follower;
+        case.inventory = Some(Inventory {
+            holds_pods,
+            ..Inventory::default()
+        });
+        let fence = FenceImage {
+            image: "hanse".to_owned(),
+            ask: "hanse:7444".to_owned(),
+        };
+        let mut inputs = case.dereferenced();
+        inputs.fence = Some(&fence);
+        let mut built = build(verify(inputs).unwrap());
+        prepare(&mut built, awaits_promotion);
+        (
+            built.objects[0].object["spec"]["replicas"].clone(),
+            built.releases_after.is_some(),
+        )
+    }
+
+    #[test]
+    fn pods_exist_only_under_the_hold_and_start_only_after_the_promotion() {
+        assert_eq!(prepared(true, false, false), (json!(0), false));
+        assert_eq!(prepared(true, true, false), (json!(1), false));
+        assert_eq!(prepared(false, true, true), (json!(1), false));
+        assert_eq!(prepared(false, true, false), (json!(1), true));
+    }
 
     #[test]
     fn an_ordered_stateful_set_is_prepared_with_its_first_pod() {
