@@ -1,7 +1,12 @@
 //! A follower creates the pods of a fenced application before it takes over.
 
+use std::time::Duration;
+
 use super::{tenures::host, *};
-use crate::{cause::Cause, gateway::Export, rollout::Steering, workload::FencedBy};
+use crate::{
+    cause::Cause, gateway::Export, lease::Lessor, rollout::Steering, tenure::Lapse,
+    workload::FencedBy,
+};
 
 impl Federation {
     /// The application is a fenced Deployment behind a Service, and both followers have a copy.
@@ -138,4 +143,35 @@ fn no_pods_wait_for_a_person() {
     federation.lose_host();
     assert_eq!(federation.planned_host(), "acme-1");
     assert_eq!(federation.taker(), "");
+}
+
+#[test]
+fn the_wait_for_a_restarted_fence_is_short_unless_the_host_has_run_an_earlier_release() {
+    let stop_after_ms = |was_rolled_back: bool| {
+        let mut federation = Federation::with_fenced_pods();
+        let row = federation.state.workloads.get_mut(&key()).unwrap();
+        Arc::make_mut(&mut row.spec).failover.hard_stop = true;
+        row.longest_grace = 0;
+        for level in [Level::WHOLE_RELEASES, Level::NEWEST]
+            .into_iter()
+            .filter(|_| was_rolled_back)
+        {
+            federation.change("acme-1", |row| row.level = level);
+            federation.in_ledger(|state| state.suppose_expired(&host()));
+            federation.in_ledger(|state| state.suppose_back(&host()));
+        }
+        federation.lose_host();
+        let mut lessor = Lessor::default();
+        lessor.lead(Duration::ZERO, &federation.state, None);
+        (0..20_000).step_by(100).find(|millis| {
+            let due = lessor.lapses_due(Duration::from_millis(*millis), &federation.state);
+            due.first()
+                .is_some_and(|(_, _, lapse)| *lapse == Lapse::Stop)
+        })
+    };
+    // The lease of 5 s has passed. With it, these are 15.5 s and 18 s on a clock that is 10 % off.
+    assert_eq!(
+        [false, true].map(stop_after_ms),
+        [Some(14_000), Some(17_000)]
+    );
 }
