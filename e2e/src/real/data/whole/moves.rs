@@ -59,9 +59,13 @@ pub async fn move_often(round_trips: usize) -> Result<Moves> {
     let known = drill.writes[0].unanswered.clone();
     let mut moves_s = Vec::new();
     for (to, from) in [(HOME, SOURCE), (SOURCE, HOME)].repeat(round_trips) {
-        drill
-            .shell(HOME, &format!("kubectl hanse promote shop/blog {to} --yes"))
-            .await?;
+        if moves_s.len() == 1 {
+            Box::pin(drill.return_past_a_policy()).await?;
+        } else {
+            drill
+                .shell(HOME, &format!("kubectl hanse promote shop/blog {to} --yes"))
+                .await?;
+        }
         let [inside, outside] = drill.settle("move", to, from).await?;
         moves_s.push(inside.max(outside));
     }
@@ -88,7 +92,61 @@ pub async fn move_often(round_trips: usize) -> Result<Moves> {
     })
 }
 
+/// An obstacle that the planner cannot foresee.
+const DENY_WORDPRESS: &str = r#"kubectl apply -f - <<END
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: obstacle}
+spec:
+  matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]}
+  validations: [{expression: "object.spec.containers[0].name != 'wordpress'", message: no WordPress here}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: obstacle}
+spec: {policyName: obstacle, validationActions: [Deny]}
+END
+    until kubectl run wordpress --image=wordpress --dry-run=server 2>&1 | grep 'no WordPress' || [ ${PIPESTATUS[1]} = 0 ]; do :; done"#;
+
+/// Creates a hook, and a pod of the application without a controller, as dry runs.
+const TRY_OTHER_PODS: &str = r#"try() { kubectl -n shop run other --image=registry.example/pod:1 --dry-run=server "$@" --overrides='{"spec": {
+        "securityContext": {"runAsNonRoot": true, "runAsUser": 1, "seccompProfile": {"type": "RuntimeDefault"}},
+        "containers": [{"name": "other", "image": "other", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}}}]}}' 2>&1 || true; }
+    try --annotations=helm.sh/hook=pre-upgrade
+    try --labels=$(kubectl -n shop get deployment blog-wordpress -o wide --no-headers | awk '{print $NF}')
+    kubectl -n shop create job other --from=cronjob/blog-cron --dry-run=client -o json | sed 's/"name": "other"/"name": "blog-cron-1"/' |
+        kubectl create --dry-run=server -f - 2>&1 || true"#;
+
 impl Drill {
+    /// The blog keeps running while a policy denies its pods in the source, and moves once the policy
+    /// is gone. The hold admits no other pod meanwhile.
+    async fn return_past_a_policy(&mut self) -> Result<()> {
+        self.shell(SOURCE, DENY_WORDPRESS).await?;
+        self.shell(
+            HOME,
+            "kubectl hanse promote shop/blog bergen --yes --timeout=2s || true",
+        )
+        .await?;
+        self.await_reason("Placed", "Moving", "no WordPress here")
+            .await?;
+        let answers = self.shell(SOURCE, TRY_OTHER_PODS).await?;
+        ensure!(
+            answers.matches("Hanse holds this pod").count() == 3,
+            "{answers}"
+        );
+        self.await_clients(&[CUSTOMER]).await?;
+        ensure!(
+            self.status(BLOG).await?["data"]["primary"] == HOME,
+            "the blog has moved"
+        );
+        self.shell(
+            SOURCE,
+            "kubectl delete validatingadmissionpolicybinding obstacle",
+        )
+        .await
+        .map(drop)
+    }
+
     async fn start_client_in_source(&self) -> Result<()> {
         let machine = self.fleet.machine(SOURCE)?;
         let password = fs::read_to_string(self.fleet.work.path().join(PASSWORD_FILE))?;
