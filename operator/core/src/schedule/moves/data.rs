@@ -86,7 +86,7 @@ fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) ->
     let is_placed = context.placed.contains_key(source);
     let is_asked = match context.drill() {
         Some(DrillPhase::Away(member)) => member == source,
-        Some(DrillPhase::Back(_)) => takers(context).iter().any(|(name, copy)| {
+        Some(DrillPhase::Back(_)) => handover_targets(context).iter().any(|(name, copy)| {
             Some(*name) == context.returns_to() && (!is_placed || copy.keeps_up())
         }),
         None => false,
@@ -122,8 +122,10 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
 fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let accepts = accepts_specification(context, source);
-    let has_taker = takers(context).iter().any(|(_, copy)| copy.keeps_up());
-    let lacks_only_room = !has_taker
+    let has_target = handover_targets(context)
+        .iter()
+        .any(|(_, copy)| copy.keeps_up());
+    let lacks_only_room = !has_target
         && copies(context)
             .iter()
             .any(|(name, copy)| copy.keeps_up() && is_full_follower(context, name));
@@ -131,7 +133,7 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     let may_wait = lacks_only_room
         && context.verdicts.excluded.contains_key(source)
         && !context.verdicts.refusing.contains_key(source);
-    if accepts == Some(true) && (has_taker || may_wait) {
+    if accepts == Some(true) && (has_target || may_wait) {
         if let Some(waits) = taker::awaited(context, source) {
             return unchanged(waits);
         }
@@ -171,20 +173,21 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
 
 /// Starts the first follower that has all writes. Returns to the source if no follower keeps up.
 fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
-    let (takers, handover) = (takers(context), context.view.state.handover(context.key));
+    let targets = handover_targets(context);
+    let handover = context.view.state.handover(context.key);
     // Another follower may have the last writes a moment sooner, but has no pods.
     let prepared = context.view.state.taker(context.key).filter(|taker| {
-        takers
+        targets
             .iter()
             .any(|(name, copy)| name == taker && copy.keeps_up())
     });
-    let mut copies = takers
+    let mut copies = targets
         .iter()
         .filter(|(name, _)| prepared.is_none_or(|taker| taker == *name));
     if let Some((name, _)) = copies.find(|(_, copy)| has_last_writes(context, source, copy)) {
         return start(context, name, reason_to_leave(context, source));
     }
-    let is_stalled = takers
+    let is_stalled = targets
         .iter()
         .all(|(_, copy)| !copy.is_current && !copy.is_busy);
     let has_full_follower = followers(context).any(|name| is_full_follower(context, name));
@@ -584,7 +587,7 @@ fn successors<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, Copy
 }
 
 /// The followers to which the source may hand over.
-fn takers<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
+fn handover_targets<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
     let choice = context.view.state.choice(context.key);
     let chosen = choice.and_then(|choice| choice.member.as_ref());
     let chosen = chosen.or_else(|| {

@@ -1,7 +1,7 @@
 //! Names the *taker*: the follower that creates the application's pods before it is placed. The pods
 //! wait behind their fences, so their scheduling and their mounts take no time of the outage.
 
-use super::{may_stay, successors, takers};
+use super::{handover_targets, may_stay, successors};
 use crate::{
     cause::{Cause, Wait},
     command::PlacementChange,
@@ -68,11 +68,12 @@ pub(super) fn awaited(context: &WorkloadContext<'_>, source: &MemberName) -> Opt
 /// The follower that a planned move leads to. The present taker stays while its copy is current: its
 /// copies fail for a moment if a mover has to follow its pod to another node.
 fn of_handover<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
-    let (takers, present) = (takers(context), context.view.state.taker(context.key));
-    let kept = takers
+    let targets = handover_targets(context);
+    let present = context.view.state.taker(context.key);
+    let kept = targets
         .iter()
         .find(|(name, copy)| Some(*name) == present && (copy.is_current || copy.is_busy));
-    let chosen = kept.or_else(|| takers.iter().find(|(_, copy)| copy.keeps_up()));
+    let chosen = kept.or_else(|| targets.iter().find(|(_, copy)| copy.keeps_up()));
     chosen.map(|(name, _)| *name)
 }
 
