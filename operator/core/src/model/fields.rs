@@ -62,6 +62,12 @@ pub(crate) fn holds(object: &Value, name: &str) -> bool {
     condition(object, name).is_some_and(|(status, ..)| status == "True")
 }
 
+/// Whether a pod or a node has the condition `Ready`.
+#[must_use]
+pub fn is_ready(object: &Value) -> bool {
+    holds(object, "Ready")
+}
+
 /// The object without the conditions that are about an older generation of it.
 pub(crate) fn with_current_conditions(object: &Value) -> Cow<'_, Value> {
     let generation = number(object, "/metadata/generation").unwrap_or(0);

@@ -240,7 +240,7 @@ impl Rounds<'_> {
         }
         self.stores.workloads.learn_rules(&verified);
         self.stores.workloads.learn_routes(&verified);
-        self.stores.workloads.learn_front(&verified);
+        self.copies.learn_front(&verified);
         Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);

@@ -12,6 +12,7 @@ use tracing::warn;
 
 use super::Copies;
 use crate::realize::{
+    build::verify::Verified,
     objects::stop::Running,
     state::front::{Front, Step, selects},
 };
@@ -29,12 +30,15 @@ const CALLERS_MOVED_WITHIN: Duration = Duration::from_millis(1_200);
 /// The time beyond the grace period in which a kubelet that works removes a pod.
 const REMOVED_WITHIN: Duration = Duration::from_secs(5);
 
-fn is_ready(pod: &Value) -> bool {
-    fields::items(pod, "/status/conditions")
-        .any(|it| it["type"] == "Ready" && it["status"] == "True")
-}
-
 impl Copies<'_> {
+    /// Records the front of a running primary. Its pods join their Services again if a handover was
+    /// called off.
+    pub(crate) fn learn_front(&self, verified: &Verified<'_>) {
+        self.stores.workloads.learn_front(verified);
+        let leaving = &self.stores.uplink.permits().leaving_pods;
+        leaving.lock().remove(verified.key());
+    }
+
     /// Takes the next step in stopping the front of a demoted primary. Returns the time until the
     /// next call; `None` once the other pods may stop. After a restart of the operator or a failed
     /// call, all pods stop at once.
@@ -72,7 +76,7 @@ impl Copies<'_> {
                     .insert(key.clone(), uids.map(str::to_owned).collect());
                 let is_called = pods
                     .iter()
-                    .any(|pod| can_leave_services(pod) && is_ready(pod));
+                    .any(|pod| can_leave_services(pod) && fields::is_ready(pod));
                 if is_called && since.elapsed() < UNREADY_WITHIN {
                     Step::Leave
                 } else {

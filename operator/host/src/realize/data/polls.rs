@@ -235,12 +235,7 @@ impl Copies<'_> {
             .await;
         let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
         pods.iter()
-            .find_map(|pod| {
-                let mut conditions = fields::items(pod, "/status/conditions");
-                let is_ready =
-                    conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
-                Some((address_of(pod)?, is_ready))
-            })
+            .find_map(|pod| Some((address_of(pod)?, fields::is_ready(pod))))
             .ok_or_else(|| format!("no pod with the labels {selector} runs"))
     }
 }

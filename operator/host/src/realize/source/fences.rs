@@ -202,7 +202,7 @@ impl Sources<'_> {
         let mut fenced = pods
             .iter()
             .filter(|pod| Admission::has_fence(pod) && is_replaced(pod));
-        let starting = fenced.find(|pod| !is_ready(pod));
+        let starting = fenced.find(|pod| !fields::is_ready(pod));
         let result = match starting {
             Some(pod) if fails_to_start(pod) => Some(FenceTrial::Failed {
                 epoch: fencing.epoch,
@@ -333,7 +333,8 @@ async fn evict_next(
     outdated: &[&Value],
 ) -> Result<String, CallError> {
     let is_changing = |pod: &&Value| {
-        fields::is_deleting(pod) || !is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
+        fields::is_deleting(pod)
+            || !fields::is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
     };
     if let Some(pod) = pods.iter().find(is_changing) {
         return Ok(format!("the restart waits for pod '{}'", fields::name(pod)));
@@ -345,7 +346,7 @@ async fn evict_next(
         .filter(|pod| is_replaced(pod))
         .rev()
         .collect();
-    candidates.sort_by_key(|pod| is_ready(pod));
+    candidates.sort_by_key(|pod| fields::is_ready(pod));
     let by_hand = deletion_of(holder.namespace, outdated);
     let mut state = format!(
         "Hanse restarts no pod of a Job and no pod without a controller: let it end, or run {by_hand}"
@@ -380,11 +381,6 @@ fn deletion_of(namespace: &str, pods: &[&Value]) -> String {
     format!("`kubectl -n {namespace} delete pod {}`", names.join(" "))
 }
 
-fn is_ready(pod: &Value) -> bool {
-    let mut conditions = fields::items(pod, "/status/conditions");
-    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
-}
-
 /// Whether no container of the application has started in the pod, because it waits for a node, its
 /// fence or its guard.
 fn has_not_begun(pod: &Value) -> bool {
@@ -412,7 +408,7 @@ fn fails_to_start(pod: &Value) -> bool {
             && (container["restartCount"].as_u64() > Some(0)
                 || container["state"]["waiting"]["reason"] == "ImagePullBackOff")
     };
-    !is_ready(pod)
+    !fields::is_ready(pod)
         && (statuses("containerStatuses").any(keeps_crashing)
             || statuses("initContainerStatuses").any(is_stuck_fence))
 }
