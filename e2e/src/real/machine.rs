@@ -386,7 +386,8 @@ impl Machine {
             format!("the pods of {} have ended", self.name),
             SOON,
             async || {
-                for cgroup in [self.cgroup(), format!("{}-2", self.cgroup())] {
+                for suffix in ["", "-2", "-system", "-2-system"] {
+                    let cgroup = format!("{}{suffix}", self.cgroup());
                     remove_cgroup(&root.join(&cgroup))?;
                     for controller in fs::read_dir(root)? {
                         remove_cgroup(&controller?.path().join(&cgroup))?;

@@ -86,6 +86,15 @@ cgroups() {
   for file in cpuset.cpus cpuset.mems; do cat /sys/fs/cgroup/cpuset/$file >"/sys/fs/cgroup/cpuset/$CGROUP/$file"; done
 }
 
+# Gives the control plane and the daemons of this machine their own share of the processor. Otherwise a kernel with autogroups counts them,
+# the daemons of all other machines and the test's commands as one process, and a few busy pods starve every API server.
+reserve_processor() {
+  local system=/sys/fs/cgroup/cpu/$CGROUP-system
+  [ ! -f /sys/fs/cgroup/cgroup.controllers ] || system=/sys/fs/cgroup/$CGROUP-system
+  mkdir -p "$system"
+  echo 0 >"$system/cgroup.procs"
+}
+
 api_server() {
   start "$TESTBED" etcd --data-dir=etcd --log-level=warn --unsafe-no-fsync
   start "$TESTBED" kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address="$ADDRESS" \
@@ -184,6 +193,7 @@ elif [ "$NODES" = 2 ]; then
 fi
 mounts
 cgroups
+reserve_processor
 [ $# = 1 ] || api_server
 runtime
 await "${TESTBED%/*}/kubectl" --kubeconfig=admin.kubeconfig get --raw=/readyz
