@@ -42,17 +42,12 @@ use crate::{
     settings::FenceArguments,
 };
 
-/// The longest pause between two questions, and the one between two lookups of who is asked.
+/// The pause between two lookups, and the longest pause between two questions.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// How often the processes are looked at while they may not run: for so long runs what the kubelet
 /// starts again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-
-/// How soon a question without an answer is followed by the next. A Service picks an operator for
-/// each connection, and during a restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`],
-/// at most five questions to each address are open.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
@@ -218,8 +213,7 @@ impl Operators {
         if leaves {
             *self.told_to_leave.lock() = Some(Instant::now());
         }
-        // Twice within the time that is left, so that one lost answer ends nothing.
-        Ok(self.started + asked + (left / 3).clamp(LOOK_EVERY, ASK_EVERY))
+        Ok(self.started + asked + fence.pause_after_question(asked))
     }
 }
 
@@ -288,7 +282,9 @@ async fn keep_finding(operators: &Operators) {
     }
 }
 
-/// Asks all operators each time, because any of them may have newer terms or wait for this fence.
+/// Asks all operators each time, because any of them may have newer terms or wait for this fence. A
+/// question does not wait for the answer to the last question, because a Service may have picked a pod
+/// that is gone. With [`ANSWERS_WITHIN`], at most five questions to each address are open.
 async fn keep_asking(operators: &Operators) {
     let mut failures = Failures::default();
     let mut open = FuturesUnordered::new();
@@ -298,7 +294,7 @@ async fn keep_asking(operators: &Operators) {
             Some(answer) = open.next() => answer,
             () = sleep_until(next) => {
                 open.extend(operators.addresses.known().into_iter().map(|address| operators.ask(address)));
-                next = Instant::now() + RETRY_AFTER;
+                next = Instant::now() + operators.fence.lock().pause_after_question(operators.started.elapsed());
                 continue;
             }
         };

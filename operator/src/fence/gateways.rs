@@ -13,6 +13,10 @@ use super::{ASK_EVERY, Addresses, LOOK_EVERY, Operators, read_answer};
 /// A gateway counts a fence as dead after six of these pauses.
 const ASK_GATEWAYS_EVERY: Duration = Duration::from_millis(500);
 
+/// How long a gateway may take to answer. A late answer still has most of its promise, and a question
+/// that is given up costs a new connection.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
+
 /// The time without a promise after which the fence warns. The first answer never has a promise.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
@@ -94,7 +98,8 @@ async fn ask(operators: &Operators, address: SocketAddr) -> anyhow::Result<()> {
         question.workload, question.nonce
     );
     let asked = operators.started.elapsed();
-    let answer: Extension = read_answer(operators.client.get(url).send().await?).await?;
+    let request = operators.client.get(url).timeout(ANSWERS_WITHIN);
+    let answer: Extension = read_answer(request.send().await?).await?;
     operators.fence.lock().prolong(asked, &question, &answer);
     Ok(())
 }

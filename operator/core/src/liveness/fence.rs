@@ -39,6 +39,10 @@ pub const FREEZES_WITHIN: Duration = Duration::from_millis(500);
 /// sandbox frees its memory.
 pub const FROZEN_FOR: Duration = Duration::from_mins(1);
 
+/// The bounds of the pause between two questions of a fence to its operators.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(200);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
 /// A fence's request to an operator of its member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
@@ -266,6 +270,17 @@ impl Fence {
         self.ends.max(extended).max(self.promised)
     }
 
+    /// The pause after a question to the operators at `now`. An operator without a lease reads its
+    /// API server for each question, so a fence hurries only around the end of its time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pause_after_question(&self, now: Duration) -> Duration {
+        if !self.had_pass {
+            return SHORTEST_PAUSE;
+        }
+        (self.ends().abs_diff(now) / 3).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+    }
+
     /// The action that is due at `now`.
     #[must_use]
     pub fn duty(&self, now: Duration) -> Duty {
@@ -309,6 +324,20 @@ mod tests {
             ..pass
         };
         assert_eq!(left(&longer, &key, asked), None);
+    }
+
+    #[test]
+    fn a_fence_hurries_only_before_its_first_pass_and_around_the_end_of_its_time() {
+        let (millis, key) = (Duration::from_millis, PrivateKey::from_seed(&[1; 32]));
+        let mut fence = Fence::new(Duration::ZERO, FIRST_ANSWER_WITHIN);
+        assert_eq!(fence.pause_after_question(millis(0)), millis(200));
+        fence.heard(millis(0), millis(5_000));
+        let asked = question("acme/shop/web", "a1");
+        let patience = Extension::sign(&key, &asked, Epoch(7), Some(millis(15_000)));
+        fence.extend(millis(0), &patience);
+        let pauses = [5_000, 13_500, 15_000, 16_500, 40_000]
+            .map(|now| fence.pause_after_question(millis(now)).as_millis());
+        assert_eq!(pauses, [1_000, 500, 200, 500, 1_000]);
     }
 
     #[test]
