@@ -1,5 +1,5 @@
 //! Puts the gateway's petitions to the record of its member's promises
-//! ([`hanse_core::failsafe::record`]). All waiting petitions share one read and one write.
+//! ([`hanse_core::failsafe::record`]). The waiting petitions of a queue share one read and one write.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use tracing::warn;
 
 use crate::cluster::{CallError, Failures, bounded, merging, optional};
 
-/// The most petitions that wait. Each workload has about one in a second.
+/// The most petitions that wait in a queue. Each workload has about one petition in a second.
 const MAX_WAITING: usize = 4_096;
 
 /// The attempts of a write that other gateway pods and the operators overtake.
@@ -36,13 +36,36 @@ struct Waiting {
 
 #[derive(Default)]
 pub(super) struct Recorder {
-    waiting: Mutex<Vec<Waiting>>,
-    has_petitions: Notify,
+    /// The petitions of following databases. Their answers last the shortest time, so they wait
+    /// for no write.
+    reads: Queue,
+    writes: Queue,
 }
 
 impl Recorder {
     /// Returns whether the record has granted the petition.
     pub(super) async fn ask(&self, workload: WorkloadKey, petition: Petition) -> bool {
+        let queue = match petition {
+            Petition::Following => &self.reads,
+            Petition::Promise { .. } | Petition::Running => &self.writes,
+        };
+        queue.ask(workload, petition).await
+    }
+
+    /// Never ends. `maps` are the `ConfigMap`s of the operator's namespace.
+    pub(super) async fn run(&self, maps: Api<ConfigMap>) {
+        tokio::join!(self.reads.run(&maps), self.writes.run(&maps));
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: Mutex<Vec<Waiting>>,
+    has_petitions: Notify,
+}
+
+impl Queue {
+    async fn ask(&self, workload: WorkloadKey, petition: Petition) -> bool {
         let (answer, answered) = oneshot::channel();
         {
             let mut waiting = self.waiting.lock();
@@ -59,15 +82,14 @@ impl Recorder {
         answered.await.unwrap_or(false)
     }
 
-    /// Never ends. `maps` are the `ConfigMap`s of the operator's namespace.
-    pub(super) async fn run(&self, maps: Api<ConfigMap>) {
+    async fn run(&self, maps: &Api<ConfigMap>) {
         let mut failures = Failures::default();
         loop {
             self.has_petitions.notified().await;
             let batch = std::mem::take(&mut *self.waiting.lock());
             let mut answers = Err(CallError::Conflict);
             for _ in 0..ATTEMPTS {
-                answers = record(&maps, &batch).await;
+                answers = record(maps, &batch).await;
                 if !matches!(answers, Err(CallError::Conflict)) {
                     break;
                 }
