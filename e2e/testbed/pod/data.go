@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -32,24 +33,46 @@ var writeTimeout = max(2*time.Second, waitFor)
 // The server reads each file for a list, and a long story writes more than ten thousand files.
 const listTimeout = 30 * time.Second
 
-// GET /NAME creates a file, and answers with the server's start and the time in Unix milliseconds. GET / lists the files.
+// With the variable ONE_FILE, the server appends each name to one file, so that the cost of a copy does not grow with the writes.
+var hasOneFile = os.Getenv("ONE_FILE") != ""
+
+// GET /NAME stores a name, and answers with the server's start and the time in Unix milliseconds. GET / lists the names.
 func serveFiles(directory string) {
 	started := time.Now().UnixMilli()
 	log.Fatal(http.ListenAndServe(":8080", http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
 		name := strings.TrimPrefix(request.URL.Path, "/")
 		if name == "" {
-			files, _ := os.ReadDir(directory)
-			for _, file := range files {
-				if content, _ := os.ReadFile(filepath.Join(directory, file.Name())); string(content) == file.Name() {
-					fmt.Fprint(response, file.Name(), " ")
-				}
-			}
-		} else if err := os.WriteFile(filepath.Join(directory, filepath.Base(name)), []byte(name), 0o640); err != nil {
+			listNames(response, directory)
+		} else if err := storeName(directory, name); err != nil {
 			http.Error(response, err.Error(), http.StatusInternalServerError)
 		} else {
 			fmt.Fprint(response, started, " ", time.Now().UnixMilli())
 		}
 	})))
+}
+
+func storeName(directory, name string) error {
+	if !hasOneFile {
+		return os.WriteFile(filepath.Join(directory, filepath.Base(name)), []byte(name), 0o640)
+	}
+	file, err := os.OpenFile(filepath.Join(directory, "names"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(name + " ")
+	return errors.Join(err, file.Close())
+}
+
+func listNames(to io.Writer, directory string) {
+	files, _ := os.ReadDir(directory)
+	for _, file := range files {
+		content, _ := os.ReadFile(filepath.Join(directory, file.Name()))
+		if hasOneFile && file.Name() == "names" {
+			fmt.Fprint(to, string(content))
+		} else if string(content) == file.Name() {
+			fmt.Fprint(to, file.Name(), " ")
+		}
+	}
 }
 
 // A store takes writes. An empty id lists the ids of all writes instead.

@@ -158,20 +158,40 @@ pub async fn run() -> Result<Harms> {
     Ok(bench.harms)
 }
 
+/// The five applications share two cores with three control planes. Without a CPU request, they would
+/// stand still whenever a mover or an operator works.
+const REQUESTS: &str = "resources: {requests: {cpu: 100m}}";
+
+/// The example of `store` with [`REQUESTS`]. A file server with a fence keeps its writes in one file,
+/// because the copies of a file for each write would soon take a whole core.
+fn example(store: Store) -> String {
+    if store.name == ORDERS.name {
+        return setup::example(store)
+            .replace("imageName:", &format!("{REQUESTS}\n        imageName:"));
+    }
+    // A live copy has to find each file at rest.
+    let has_one_file = if store.name == TWIN.name { "" } else { "yes" };
+    let indent = " ".repeat(16);
+    let fields = format!(
+        "{REQUESTS}\n{indent}env: [{{name: ONE_FILE, value: '{has_one_file}'}}]\n{indent}args:"
+    );
+    setup::example(store).replace("args:", &fields)
+}
+
 fn workload(store: Store) -> String {
     let rules = if store.name == ORDERS.name {
         "commit: Quorum"
     } else {
         "rejoin: Automatic"
     };
-    setup::example(store)
+    example(store)
         .replace("maxLoss: 30s", &format!("maxLoss: 30s, {rules}"))
         .replace("hardStop: true", "hardStop: true, after: 10s")
 }
 
 /// The objects of the example's file server under another name.
 fn plain_objects(store: Store) -> Result<String> {
-    let example = setup::example(FILES).replace(": files", &format!(": {}", store.name));
+    let example = example(store).replace(": files", &format!(": {}", store.name));
     let workload: Value = serde_yaml::from_str(example.rsplit("---").next().unwrap_or_default())?;
     let mut items = workload["spec"]["manifests"].clone();
     for object in items.as_array_mut().into_iter().flatten() {
@@ -224,9 +244,9 @@ impl Bench {
         ] {
             let machine = bench.drill.fleet.machine(member)?;
             let mut client: Value = serde_json::from_str(&setup::client(machine, store))?;
-            // The copies of a faster client's files would take most of two cores.
-            client["spec"]["containers"][0]["env"] =
-                json!([{"name": "WRITE_EVERY", "value": "200ms"}]);
+            let container = &mut client["spec"]["containers"][0];
+            container["env"] = json!([{"name": "WRITE_EVERY", "value": "200ms"}]);
+            container["resources"] = json!({"requests": {"cpu": "50m"}});
             machine.apply(&client.to_string()).await?;
         }
         bench.drill.await_clients(&[HOME]).await?;
