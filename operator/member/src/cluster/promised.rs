@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, time::Duration};
 use hanse_core::{
     failsafe::{
         PROMISE,
-        record::{RECORD, Token, follows_key, is_follows_key, token_key, workload_id},
+        record::{RECORD, Token, follows_key, is_follows_key, runs_key, token_key, workload_id},
     },
     id::{MemberName, WorkloadKey},
 };
@@ -170,15 +170,24 @@ impl Promised {
         self.age(&token_key(workload), read_at)
     }
 
-    /// Whether the fences of `workload` run on promises. The token that this process found at its
-    /// start counts only if they are `expected` to.
+    /// Whether the fences of `workload` in the followed host run on promises. The token that this
+    /// process found at its start counts only if they are `expected` to.
     pub fn hears(&self, workload: &WorkloadKey, expected: bool) -> bool {
+        self.has_fresh_token(&token_key(workload), expected)
+    }
+
+    /// Whether this member's own fences of `workload` run on promises.
+    pub fn runs_on_promises(&self, workload: &WorkloadKey) -> bool {
+        self.has_fresh_token(&runs_key(workload), true)
+    }
+
+    fn has_fresh_token(&self, key: &str, may_be_inherited: bool) -> bool {
         let is_fresh = |entry: &Entry| {
             Token(&entry.value).is_running()
                 && entry.since.elapsed() < HEARD_FOR
-                && (expected || !entry.is_inherited)
+                && (may_be_inherited || !entry.is_inherited)
         };
-        self.look(&token_key(workload), is_fresh) == Some(true)
+        self.look(key, is_fresh) == Some(true)
     }
 
     /// Whether any result of [`hears`](Self::hears) may change without a write.
@@ -200,6 +209,7 @@ impl Promised {
 
 #[cfg(test)]
 mod tests {
+    use hanse_core::failsafe::record::{Petition, Tokens};
     use tokio::time::advance;
 
     use super::*;
@@ -226,6 +236,22 @@ mod tests {
         assert!(!promised.hears(&db, true) && !promised.is_recent());
         promised.learn(Some(&record(&db, "3")));
         assert!(!promised.hears(&db, true), "a successor has not promised");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_fences_of_a_new_primary_do_not_prolong_its_promise_to_the_former_primary() {
+        let (promised, db) = (Promised::default(), "acme/shop/db".parse().unwrap());
+        let mut stored = record(&db, "1+");
+        promised.learn(Some(&stored));
+        advance(HEARD_FOR).await;
+
+        let data = stored.data.as_mut().unwrap();
+        let mut tokens = Tokens::default();
+        assert!(tokens.grant(data, &db, &Petition::Running, "2"));
+        data.extend(tokens.0);
+        promised.learn(Some(&stored));
+        assert_eq!(promised.fences_silent_for(&db, Instant::now()), HEARD_FOR);
+        assert!(promised.runs_on_promises(&db) && !promised.hears(&db, true));
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `follows_ID` | the operator | the host that this member follows; removed before each start |
 //! | `token_ID` | a gateway | a new [`Token`] before each promise |
+//! | `runs_ID` | a gateway | a new [`Token`] whenever this member's own fences have got their promises |
 //!
 //! Letters use the name of the host as their key, and no such name has an underscore.
 
@@ -17,6 +18,7 @@ pub const RECORD: &str = "hanse-promises";
 
 const FOLLOWS: &str = "follows_";
 const TOKEN: &str = "token_";
+const RUNS: &str = "runs_";
 
 /// The end of a token whose workload runs on promises.
 const RUNNING: &str = "+";
@@ -33,6 +35,13 @@ pub fn token_key(workload: &WorkloadKey) -> String {
     format!("{TOKEN}{}", workload.id())
 }
 
+/// The key that shows that this member's fences of `workload` run on promises. Its token is no promise,
+/// so it delays no start.
+#[must_use]
+pub fn runs_key(workload: &WorkloadKey) -> String {
+    format!("{RUNS}{}", workload.id())
+}
+
 /// Whether `key` is a [`follows_key`].
 #[must_use]
 pub fn is_follows_key(key: &str) -> bool {
@@ -42,8 +51,9 @@ pub fn is_follows_key(key: &str) -> bool {
 /// The workload's [id](WorkloadKey::id) in a key; `None` for the key of a letter.
 #[must_use]
 pub fn workload_id(key: &str) -> Option<&str> {
-    key.strip_prefix(FOLLOWS)
-        .or_else(|| key.strip_prefix(TOKEN))
+    [FOLLOWS, TOKEN, RUNS]
+        .into_iter()
+        .find_map(|prefix| key.strip_prefix(prefix))
 }
 
 /// A value that differs from each earlier value of its key.
@@ -89,19 +99,18 @@ impl Tokens {
         nonce: &str,
     ) -> bool {
         let followed = record.get(&follows_key(workload));
-        let is_running = match petition {
+        let (key, is_running) = match petition {
             Petition::Following => return followed.is_some(),
-            Petition::Running => true,
+            Petition::Running => (runs_key(workload), true),
             Petition::Promise { host, is_running } => {
                 if followed.is_none_or(|followed| followed != host.as_str()) {
                     return false;
                 }
-                *is_running
+                (token_key(workload), *is_running)
             }
         };
         let suffix = if is_running { RUNNING } else { "" };
-        self.0
-            .insert(token_key(workload), format!("{nonce}{suffix}"));
+        self.0.insert(key, format!("{nonce}{suffix}"));
         true
     }
 }

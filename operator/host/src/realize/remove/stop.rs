@@ -300,7 +300,7 @@ impl Stopper<'_> {
     pub(crate) fn is_left_to_fences(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
         let (ledger, promised) = (self.stores.ledger, &self.stores.uplink.permits().promised);
         let is_new = self.unattached_at.lock().elapsed() < ATTACHES_WITHIN;
-        let may_run = ledger.still_hosts(key) && (is_new || promised.hears(key, true));
+        let may_run = ledger.still_hosts(key) && (is_new || promised.runs_on_promises(key));
         has_fences(inventory) && (ledger.slice().is_none() || may_run)
     }
 
