@@ -4,8 +4,10 @@ use std::{net::SocketAddr, time::Duration};
 
 use hanse_core::{
     data::Role,
-    failsafe::late_below,
-    fence::{Extension, FIRST_ANSWER_WITHIN, Gateways, Pass, Question, SignedGateways},
+    fence::{
+        Extension, FIRST_ANSWER_WITHIN, Gateways, Pass, Question, SignedGateways,
+        ask_gateways_below,
+    },
     id::{Epoch, PrivateKey, PublicKey, WorkloadKey},
     slice::Slice,
     state::Keep,
@@ -268,7 +270,7 @@ impl Passes {
             key: member.gateway.as_ref()?.key,
             pods: addresses.take(MAX_GATEWAY_PODS).collect(),
             name: self.gateway.clone()?,
-            ask_below: late_below(slice.federation.timings) + patience.unwrap_or_default(),
+            ask_below: ask_gateways_below(slice.federation.timings, patience.unwrap_or_default()),
         })
     }
 

@@ -20,7 +20,11 @@ use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use self::gateways::{Gateways, SignedGateways};
-use crate::id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey};
+use crate::{
+    failsafe::late_below,
+    id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey},
+    timings::Timings,
+};
 
 /// The prefix of the signed bytes, so that no other signature of a member is valid as a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
@@ -42,6 +46,20 @@ pub const FROZEN_FOR: Duration = Duration::from_mins(1);
 /// The bounds of the pause between two questions of a fence to its operators.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause of a fence that is `distance` away from the end of its time.
+fn pause_with(distance: Duration) -> Duration {
+    (distance / 3).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+}
+
+/// The rest of a permit below which a fence asks the gateways. A fence whose operators answer stays
+/// above it, also at the end of its pause between two questions.
+#[doc(hidden)]
+#[must_use]
+pub fn ask_gateways_below(timings: Timings, patience: Duration) -> Duration {
+    let late = late_below(timings) + patience;
+    late.saturating_sub(pause_with(late))
+}
 
 /// A fence's request to an operator of its member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -278,7 +296,7 @@ impl Fence {
         if !self.had_pass {
             return SHORTEST_PAUSE;
         }
-        (self.ends().abs_diff(now) / 3).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+        pause_with(self.ends().abs_diff(now))
     }
 
     /// The action that is due at `now`.
@@ -338,6 +356,21 @@ mod tests {
         let pauses = [5_000, 13_500, 15_000, 16_500, 40_000]
             .map(|now| fence.pause_after_question(millis(now)).as_millis());
         assert_eq!(pauses, [1_000, 500, 200, 500, 1_000]);
+    }
+
+    #[test]
+    fn a_fence_whose_operators_answer_needs_no_gateway() {
+        let timings = Timings::default();
+        for patience in [Duration::ZERO, Duration::from_secs(10)] {
+            let mut fence = Fence::new(Duration::ZERO, Duration::ZERO);
+            // One heartbeat is late.
+            let permit = (timings.lease() + patience).saturating_sub(2 * timings.heartbeat());
+            fence.heard(Duration::ZERO, permit);
+            let left = permit.saturating_sub(fence.pause_after_question(Duration::ZERO));
+            let threshold = ask_gateways_below(timings, patience);
+            assert_eq!(threshold, patience + Duration::from_millis(2_750));
+            assert!(left > threshold, "{left:?} are left");
+        }
     }
 
     #[test]
