@@ -355,6 +355,7 @@ impl Bench {
                 2 * SOON,
                 async || {
                     let status = self.drill.status(store).await?;
+                    self.resync_twin(store, &status).await?;
                     let mut conditions = status["conditions"].as_array().into_iter().flatten();
                     let mut copies = status["data"]["copies"].as_array().into_iter().flatten();
                     let is_protected =
@@ -385,6 +386,17 @@ impl Bench {
                 },
             )
             .await?;
+        }
+        Ok(())
+    }
+
+    /// The twin has no fence, so after a boot it may take writes until an operator returns. Hanse
+    /// leaves the decision about these writes to a person.
+    async fn resync_twin(&self, store: Store, status: &Value) -> Result<()> {
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        if store.name == TWIN.name && conditions.any(|row| row["reason"] == "WritesSetAside") {
+            let resync = "kubectl hanse resync shop/twin lubeck --yes";
+            self.drill.shell(HOME, resync).await?;
         }
         Ok(())
     }
