@@ -162,7 +162,7 @@ pub async fn run() -> Result<Harms> {
 /// stand still whenever a mover or an operator works.
 const REQUESTS: &str = "resources: {requests: {cpu: 100m}}";
 
-/// The example of `store` with [`REQUESTS`]. A file server with a fence keeps its writes in one file,
+/// The example of `store` with [`REQUESTS`]. Each file server but the twin writes to one file,
 /// because the copies of a file for each write would soon take a whole core.
 fn example(store: Store) -> String {
     if store.name == ORDERS.name {
