@@ -102,6 +102,14 @@ impl Timings {
         Duration::from_millis(self.heartbeat_ms)
     }
 
+    /// The rest of a lease below which two heartbeats are unanswered, so that promises are needed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn late_below(self) -> Duration {
+        let tolerated = (self.heartbeat() * 5 / 2).min(self.lease() / 2);
+        self.lease().saturating_sub(tolerated)
+    }
+
     /// How long a voter may take to answer, over a relay and during an election: two fifths of the
     /// lease and at most 2 s, so that a member whose voter is gone has time to try another one.
     #[must_use]

@@ -23,20 +23,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     id::{Digest, FederationId, MemberName, PrivateKey, PublicKey, Signature},
     tenure::Terms,
-    timings::Timings,
 };
 
 /// The duration of a promise, independent of the lease. It counts from the time at which the host
 /// made the challenge.
 pub const PROMISE: Duration = Duration::from_secs(5);
-
-/// The rest of a lease below which two heartbeats are unanswered, so that promises are needed.
-#[doc(hidden)]
-#[must_use]
-pub fn late_below(timings: Timings) -> Duration {
-    let tolerated = (timings.heartbeat() * 5 / 2).min(timings.lease() / 2);
-    timings.lease().saturating_sub(tolerated)
-}
 
 /// A request for a promise, or its answer. Two members exchange these messages while no leader
 /// answers them.

@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use self::gateways::{Gateways, SignedGateways};
 use crate::{
-    failsafe::late_below,
     id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey},
     timings::Timings,
 };
@@ -57,7 +56,7 @@ fn pause_with(distance: Duration) -> Duration {
 #[doc(hidden)]
 #[must_use]
 pub fn ask_gateways_below(timings: Timings, patience: Duration) -> Duration {
-    let late = late_below(timings) + patience;
+    let late = timings.late_below() + patience;
     late.saturating_sub(pause_with(late))
 }
 

@@ -12,7 +12,7 @@ use std::{
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::{
     data::Role,
-    failsafe::{Letter, PROMISE, late_below},
+    failsafe::{Letter, PROMISE},
     id::{Digest, MemberName, PublicKey},
     level::Level,
     slice::Slice,
@@ -155,7 +155,7 @@ impl Failsafe<'_> {
 
     /// Whether two heartbeats are unanswered. Promises have to arrive before the lease ends.
     fn is_late(&self, slice: &Slice) -> bool {
-        self.uplink.lease_left() < late_below(slice.federation.timings)
+        self.uplink.lease_left() < slice.federation.timings.late_below()
             && !self.uplink.standing().borrow().revoked
     }
 
