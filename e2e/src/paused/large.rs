@@ -56,14 +56,22 @@ const AUTOMATIC_COPIES: u32 = 3;
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// The measurements by size and file system.
-pub async fn run() -> Result<Value> {
+/// The names of the measurements.
+pub const CASES: [&str; 3] = ["500_MB_on_xfs", "5_GB_on_ext4", "5_GB_on_xfs"];
+
+/// The measurements by size and file system: all of [`CASES`], or `only` one of them.
+pub async fn run(only: Option<&str>) -> Result<Value> {
     let (binaries, _turns) = (Binaries::ready().await?, all_turns().await?);
     let mut figures = Map::new();
     for (size, rows, systems) in [
         ("500_MB", ROWS_OF_A_GIGABYTE / 2, &["xfs"][..]),
         ("5_GB", 5 * ROWS_OF_A_GIGABYTE, &["ext4", "xfs"]),
     ] {
+        let mut systems = systems.to_vec();
+        systems.retain(|system| only.is_none_or(|case| case == format!("{size}_on_{system}")));
+        if systems.is_empty() {
+            continue;
+        }
         let directory = WorkDir::create("large")?;
         let site = Site {
             work: directory.path().to_owned(),

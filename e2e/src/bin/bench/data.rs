@@ -41,6 +41,9 @@ pub(crate) struct Arguments {
     /// How often the blog moves there and back.
     #[arg(long, default_value_t = 10)]
     round_trips: usize,
+    /// Measure the large `MariaDB` only at this size and on this file system.
+    #[arg(long, value_parser = paused::large::CASES)]
+    case: Option<String>,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
@@ -87,7 +90,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         );
     }
     if is_asked(LARGE) {
-        figures.insert(LARGE.into(), Box::pin(paused::large::run()).await?);
+        figures.insert(
+            LARGE.into(),
+            Box::pin(paused::large::run(arguments.case.as_deref())).await?,
+        );
     }
     if arguments.only.is_none() {
         figures.insert("copies".into(), copies::compare().await?);
