@@ -283,7 +283,9 @@ impl Drill {
                 "kubectl hanse resync shop/{} {member} --yes",
                 writes.store.name
             );
-            self.shell(HOME, &resync).await?;
+            // A member that has just returned may not have confirmed its stop yet.
+            let is_accepted = async || self.shell(HOME, &resync).await;
+            await_condition("the resync is accepted", SOON, is_accepted).await?;
         }
         self.await_copies(primary, &[member], "Current").await?;
         self.shell(member, &format!("{annotate}-")).await?;
