@@ -335,7 +335,7 @@ impl Volumes {
                         .ok()
                 });
                 found.writer = found.writer.filter(|_| cluster.is_at_work(deployment));
-            } else if template["spec"]["containers"][0]["args"][1] == "--role=primary" {
+            } else if is_primary(store, deployment, template) {
                 (found.serves, found.orders) = (true, orders(store, deployment));
                 if problem == Some(Problem::NotServed) {
                     unready.insert(deployment.clone());
@@ -470,13 +470,24 @@ impl Volumes {
 }
 
 /// The orders in the Secret of the mover with this Deployment.
-fn orders(store: &Store, mover: &Id) -> Orders {
+/// The value of `key` in the Secret of a mover.
+fn order(store: &Store, mover: &Id, key: &str) -> Option<String> {
     let secret = store.get(&id(store, "Secret", &mover.namespace, &mover.name));
-    let secret = secret.unwrap_or_default();
-    let value = |key: &str| {
-        let ByteString(bytes) = serde_json::from_value(secret["data"][key].clone()).ok()?;
-        String::from_utf8(bytes).ok()
-    };
+    let value = secret.unwrap_or_default()["data"][key].clone();
+    let ByteString(bytes) = serde_json::from_value(value).ok()?;
+    String::from_utf8(bytes).ok()
+}
+
+/// Whether the mover with this pod `template` serves. An idle mover takes its role from its Secret.
+fn is_primary(store: &Store, mover: &Id, template: &Value) -> bool {
+    match template["spec"]["containers"][0]["args"][1].as_str() {
+        Some("--role=idle") => order(store, mover, "role").as_deref() == Some("primary"),
+        role => role == Some("--role=primary"),
+    }
+}
+
+fn orders(store: &Store, mover: &Id) -> Orders {
+    let value = |key: &str| order(store, mover, key);
     Orders {
         adopt: value("adopt").and_then(|epoch| epoch.parse().ok()),
         expects_data: value("expect").is_some(),

@@ -125,7 +125,7 @@ fn pod(site: &Site<'_>, set: &VolumeSet<'_>) -> Value {
     // An idle mover takes its role from its Secret, and so keeps its pod and its disks. Only a
     // guard knows when the role has changed.
     let has_guards =
-        !set.is_sole && !set.spans_nodes && (spec.source.is_none() || spec.has_fences());
+        !set.spans_nodes && (spec.has_fences() || !set.is_sole && spec.source.is_none());
     let role = if has_guards { "idle" } else { role(site) };
     let interval = spec.data.as_ref().map_or(0, |it| it.interval().as_secs());
     let source = format!("--source={}:{}", set.name(site.key), COPY_PORT);

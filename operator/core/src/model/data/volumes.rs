@@ -222,7 +222,7 @@ fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 6] {
         ("keep", keep.map(|keep| json!(keep).to_string())),
         (
             "role",
-            spec.is_whole().then(|| mover::role(site).to_owned()),
+            (spec.is_whole() || spec.has_fences()).then(|| mover::role(site).to_owned()),
         ),
         ("sets", spec.is_whole().then(|| siblings.join("\n"))),
     ]

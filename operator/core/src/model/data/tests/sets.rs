@@ -105,6 +105,18 @@ fn a_mover_is_the_same_pod_in_each_role_and_runs_like_its_application() {
 }
 
 #[test]
+fn the_only_mover_of_a_fenced_workload_gets_its_role_without_a_restart() {
+    let spec = files();
+    assert!(!spec.is_whole());
+    assert_eq!(movers(&spec, FOLLOWER), movers(&spec, Role::Primary));
+    for (role, order) in [(FOLLOWER, "follower"), (Role::Primary, "primary")] {
+        let objects = render(&spec, role);
+        let secret = objects.iter().find(|object| object["kind"] == "Secret");
+        assert_eq!(secret.unwrap()["stringData"]["role"], order);
+    }
+}
+
+#[test]
 fn the_promotion_of_a_resynced_copy_replaces_no_mover_that_reads_its_role() {
     let resync = Orders {
         discard: Some(Epoch(7)),
