@@ -54,6 +54,9 @@ const ROWS_OF_A_GIGABYTE: u32 = 500_000;
 
 const AUTOMATIC_COPIES: u32 = 3;
 
+/// The longest automatic interval, which is measured over two copies only.
+const LONGEST_INTERVAL_MINUTES: u32 = 10;
+
 const MINUTE: Duration = Duration::from_mins(1);
 
 /// The names of the measurements.
@@ -175,8 +178,12 @@ impl Site {
             let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
             anyhow::Ok((copies * interval).div_ceil(60))
         };
-        self.load(minutes_of(1).await?).await?;
+        let period = minutes_of(1).await?;
+        if period < LONGEST_INTERVAL_MINUTES {
+            self.load(period).await?;
+        }
         let minutes = minutes_of(AUTOMATIC_COPIES).await?;
+        let minutes = minutes.min(2 * LONGEST_INTERVAL_MINUTES);
         let transactions = self.load(minutes).await?;
         let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
         Ok(json!({"transactions_per_s": transactions, "minutes": minutes, "interval_s": interval}))
