@@ -301,7 +301,7 @@ async fn a_guest_rehearses_and_opens_a_shell_where_its_host_grants_that() -> Res
 async fn a_release_with_cloudnative_pg_is_protected_in_place() -> Result<()> {
     let outcomes = Box::pin(data::in_place::run()).await?;
     for by_event in outcomes.values() {
-        for event in ["upgrade", "takeover", "return"] {
+        for event in ["upgrade", "takeover", "move", "return"] {
             assert_eq!(by_event[event].lost_writes, 0, "{event}");
         }
     }

@@ -61,6 +61,8 @@ pub async fn run() -> Result<Outcomes> {
         .show(HOME, "kubectl hanse promote shop/shop bergen --yes")
         .await?;
     drill.await_the_shop(SOURCE, Some(HOME)).await?;
+    drill.judge_the_shop("move", false).await?;
+    drill.show(HOME, "kubectl hanse outages --steps").await?;
     Box::pin(drill.take_the_shop_over(SOURCE, "fourth")).await?;
     drill.await_reader(HOME, "fourth").await?;
     drill.await_the_shop(SOURCE, Some(HOME)).await?;
