@@ -469,7 +469,6 @@ impl Volumes {
     }
 }
 
-/// The orders in the Secret of the mover with this Deployment.
 /// The value of `key` in the Secret of a mover.
 fn order(store: &Store, mover: &Id, key: &str) -> Option<String> {
     let secret = store.get(&id(store, "Secret", &mover.namespace, &mover.name));
@@ -486,6 +485,7 @@ fn is_primary(store: &Store, mover: &Id, template: &Value) -> bool {
     }
 }
 
+/// The orders in the Secret of the mover with this Deployment.
 fn orders(store: &Store, mover: &Id) -> Orders {
     let value = |key: &str| order(store, mover, key);
     Orders {
