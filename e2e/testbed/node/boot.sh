@@ -79,6 +79,10 @@ mounts() {
 
 cgroups() {
   if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
+    # The kubelet exits if its cgroup lacks one of these controllers that the kernel has, and systemd does not enable them all.
+    for controller in cpu cpuset memory hugetlb pids; do
+      if grep -qw "$controller" /sys/fs/cgroup/cgroup.controllers; then echo "+$controller" >/sys/fs/cgroup/cgroup.subtree_control; fi
+    done
     mkdir -p "/sys/fs/cgroup/$CGROUP"
     return
   fi
