@@ -25,6 +25,21 @@ async fn the_demo_serves_its_client_again_after_the_leader_is_killed() -> Result
         number("failed_requests")? < number("requests")? / 2.0,
         "most requests failed: {summary}"
     );
+    // Not a test of its own, because two demos cannot run at once.
+    tells_a_short_story(&output_of(&mut demo()).await?)
+}
+
+/// The output in a file has about a dozen steps, a summary and the next command.
+fn tells_a_short_story(printed: &str) -> Result<()> {
+    let [steps, summary, next] = printed.split("\n\n").collect::<Vec<_>>()[..] else {
+        anyhow::bail!("the output does not have three paragraphs:\n{printed}");
+    };
+    assert_eq!(steps.lines().count(), 12, "{printed}");
+    assert!(
+        summary.starts_with("The leader's cluster was killed."),
+        "{printed}"
+    );
+    assert!(next.contains("cargo demo --keep"), "{printed}");
     Ok(())
 }
 

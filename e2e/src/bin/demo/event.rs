@@ -7,6 +7,8 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 /// One event.
 #[derive(Debug)]
 pub(crate) enum Event {
+    /// The programs are built and the clusters run, so the clock of the story starts.
+    Started,
     /// The next step.
     Step(String),
     /// An effect, and how long after its cause it was seen.

@@ -45,6 +45,10 @@ struct Arguments {
     /// Print one JSON object per line; the last one is the summary.
     #[arg(long)]
     json: bool,
+    /// Print a line for each change of a lease, a placement and a Deployment, in place of the table
+    /// that a terminal gets.
+    #[arg(long, conflicts_with = "json")]
+    verbose: bool,
     /// Leave everything running at the end, print the kubeconfigs, and link kubectl and the plugin
     /// into target/demo.
     #[arg(long, conflicts_with = "stop")]
@@ -71,7 +75,11 @@ async fn main() -> ExitCode {
 
 async fn run(arguments: &Arguments) -> Result<ExitCode> {
     let ended = workspace::end_kept(FLEET)?;
-    let look = Look::chosen(arguments.json, std::io::stdout().is_terminal());
+    let look = Look::chosen(
+        arguments.json,
+        arguments.verbose,
+        std::io::stdout().is_terminal(),
+    );
     let stage = Arc::new(Stage::default());
     let (events, inbox) = Events::channel();
     let screen = Screen::open(look, Arc::clone(&stage), inbox);
@@ -95,6 +103,7 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
         fleet = Fleet::start(FLEET, plans, Links::Direct) => fleet?,
         _ = signal::ctrl_c() => return Ok(interrupted()),
     };
+    events.send(Event::Started);
     let measured = tokio::select! {
         summary = story::run(&mut fleet, &client, &stage, &events, arguments.dashboard) => summary,
         _ = signal::ctrl_c() => {

@@ -1,5 +1,5 @@
 //! Shows events and scenes: on a terminal as a table that is redrawn, elsewhere as one line per
-//! event, or as JSON.
+//! step, or as JSON.
 //!
 //! ```text
 //! Events ── Event ──►┐
@@ -8,6 +8,7 @@
 //! ```
 
 mod table;
+mod words;
 
 use std::{
     env,
@@ -39,20 +40,24 @@ pub(crate) enum Look {
     /// A table that is redrawn in place, in colour unless `NO_COLOR` is set.
     Table(Paint),
     /// A line for each event.
-    Lines,
-    /// An object for each event.
+    Steps,
+    /// A line for each event, and for each change of the scene.
+    Changes,
+    /// An object for each event, and for each change of the scene.
     Json,
 }
 
 impl Look {
-    pub(crate) fn chosen(json: bool, terminal: bool) -> Self {
-        match (json, terminal) {
-            (true, _) => Self::Json,
-            (false, true) => {
-                let plain = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-                Self::Table(if plain { Paint::Plain } else { Paint::Coloured })
-            }
-            (false, false) => Self::Lines,
+    pub(crate) fn chosen(json: bool, verbose: bool, terminal: bool) -> Self {
+        if json {
+            Self::Json
+        } else if verbose {
+            Self::Changes
+        } else if terminal {
+            let plain = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+            Self::Table(if plain { Paint::Plain } else { Paint::Coloured })
+        } else {
+            Self::Steps
         }
     }
 }
@@ -69,6 +74,8 @@ impl Screen {
         let writer = Writer {
             look,
             started: Instant::now(),
+            story_started: None,
+            kubeconfigs: Vec::new(),
             shown: Scene::default(),
             drawn_lines: 0,
         };
@@ -92,6 +99,9 @@ pub(crate) fn complain(text: &str) {
 struct Writer {
     look: Look,
     started: Instant,
+    story_started: Option<Instant>,
+    /// The name and the kubeconfig of each member that is left running.
+    kubeconfigs: Vec<(String, String)>,
     shown: Scene,
     drawn_lines: usize,
 }
@@ -120,28 +130,32 @@ impl Writer {
 
     fn tell(&mut self, event: Event) -> io::Result<()> {
         match event {
+            Event::Started => {
+                self.story_started = Some(Instant::now());
+                Ok(())
+            }
             Event::Step(text) => self.write(&json!({"event": "step", "text": text}), &text),
             Event::Measured { name, took, text } => self.write(
                 &json!({"event": name, "seconds": seconds(took), "text": text}),
-                &format!("{text}: {:.2} s", took.as_secs_f64()),
+                &words::effect(&text, took, &self.shown),
             ),
             Event::Kept(kubeconfigs) => self.kept(kubeconfigs),
             Event::Summary(summary) => self.summarise(summary),
         }
     }
 
+    /// People get the kubeconfigs after the summary, with the next command.
     fn kept(&mut self, kubeconfigs: Vec<(String, String)>) -> io::Result<()> {
-        for (member, path) in kubeconfigs {
-            let line = format!("export KUBECONFIG={path}");
-            self.write(
-                &json!({"event": "kept", "member": member, "kubeconfig": path}),
-                &line,
+        if self.look == Look::Json {
+            for (member, path) in &kubeconfigs {
+                self.write_json(&json!({"event": "kept", "member": member, "kubeconfig": path}))?;
+            }
+            self.write_json(
+                &json!({"event": "step", "text": "to end all of it: cargo demo --stop"}),
             )?;
         }
-        self.write(
-            &json!({"event": "step", "text": "to end all of it: cargo demo --stop"}),
-            "to end all of it: cargo demo --stop",
-        )
+        self.kubeconfigs = kubeconfigs;
+        Ok(())
     }
 
     fn summarise(&mut self, summary: Summary) -> io::Result<()> {
@@ -162,27 +176,21 @@ impl Writer {
             "requests": requests.sent,
             "failed_requests": requests.failed,
         });
-        let text = format!(
-            "after the kill: replaced {:.2} s, ready {:.2} s, lost {:.2} s; after the restart: healed {:.2} s; the client: outage {:.2} s, {} of {} requests failed",
-            replaced.as_secs_f64(),
-            ready.as_secs_f64(),
-            detected.as_secs_f64(),
-            healed.as_secs_f64(),
-            requests.outage.as_secs_f64(),
-            requests.failed,
-            requests.sent
-        );
         if self.look == Look::Json {
             return write_line(&json.to_string());
         }
-        self.write(&json, &text)
+        // The table stays above the summary, and is not drawn again.
+        self.look = Look::Steps;
+        let next = words::next_commands(&self.kubeconfigs);
+        write_line(&format!("\n{}\n\n{next}", words::summary(summary)))
     }
 
     /// Shows a scene if it differs from the last one.
     fn show(&mut self, scene: &Scene) -> io::Result<()> {
         match self.look {
             Look::Table(paint) => self.redraw(scene, paint)?,
-            Look::Lines | Look::Json => {
+            Look::Steps => {}
+            Look::Changes | Look::Json => {
                 for (json, text) in changes(&self.shown, scene) {
                     self.write(&json, &text)?;
                 }
@@ -192,30 +200,35 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes one event: the JSON or the text, with the time since the start.
+    /// Writes one event: the JSON, or the text with the time since the story has started.
     fn write(&mut self, json: &Value, text: &str) -> io::Result<()> {
-        let elapsed = self.started.elapsed();
-        let at = elapsed.as_secs_f64();
+        let clock = self
+            .story_started
+            .map_or_default(|started| format!("{:.1} s", started.elapsed().as_secs_f64()));
         match self.look {
-            Look::Json => {
-                let mut json = json.clone();
-                json["at_s"] = seconds(elapsed).into();
-                write_line(&json.to_string())
-            }
-            Look::Lines => write_line(&format!("{at:7.2} s  {text}")),
+            Look::Json => self.write_json(json),
+            Look::Steps | Look::Changes => write_line(&format!("{clock:>7}  {text}")),
             Look::Table(paint) => {
                 // The line is written above the table, so the table moves down by one.
                 self.erase()?;
-                write_line(&format!("{at:7.2} s  {}", paint.bold(text)))?;
+                write_line(&format!("{clock:>7}  {}", paint.bold(text)))?;
                 let scene = self.shown.clone();
                 self.redraw(&scene, paint)
             }
         }
     }
 
+    /// The field `at_s` counts from the start of the program.
+    fn write_json(&self, json: &Value) -> io::Result<()> {
+        let mut json = json.clone();
+        json["at_s"] = seconds(self.started.elapsed()).into();
+        write_line(&json.to_string())
+    }
+
     fn redraw(&mut self, scene: &Scene, paint: Paint) -> io::Result<()> {
         self.erase()?;
-        let lines = table::lines(scene, self.started.elapsed(), paint);
+        let at = self.story_started.map_or_default(|it| it.elapsed());
+        let lines = table::lines(scene, at, paint);
         self.drawn_lines = lines.len();
         lines.iter().try_for_each(|line| write_line(line))
     }
