@@ -1,4 +1,4 @@
-# On a tag vVERSION: publishes the files of `cargo packages`, for amd64 and arm64.
+# On a tag vVERSION: publishes the files of `cargo packages`, for amd64 and arm64, and the plugin for macOS.
 name: release
 
 on:
@@ -12,9 +12,13 @@ jobs:
   package:
     strategy:
       matrix:
-        # The oldest runners, because the plugin needs a glibc at least as new as theirs.
-        runner: [ubuntu-22.04, ubuntu-22.04-arm]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
+    # The image gets the glibc of this container, and the plugin needs a glibc that is at least as new.
+    container: rust:1.100-bookworm
+    defaults:
+      run:
+        shell: bash
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
@@ -32,8 +36,35 @@ jobs:
           name: ${{ matrix.runner }}
           path: target/packages
 
+  macos:
+    strategy:
+      matrix:
+        include:
+          - {architecture: arm64, target: aarch64-apple-darwin}
+          - {architecture: amd64, target: x86_64-apple-darwin}
+    runs-on: macos-15
+    timeout-minutes: 60
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+      RUST_TARGET: ${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: |
+          rustup toolchain install
+          rustup target add "$RUST_TARGET"
+          cargo build --release --locked --package kubectl-hanse --target "$RUST_TARGET"
+          mkdir packages
+          tar -czf "packages/kubectl-hanse-${GITHUB_REF_NAME#v}-darwin-$ARCHITECTURE.tar.gz" --no-mac-metadata \
+            LICENSE NOTICE -C "target/$RUST_TARGET/release" kubectl-hanse
+      - uses: actions/upload-artifact@v6
+        with:
+          name: darwin-${{ matrix.architecture }}
+          path: packages
+
   publish:
-    needs: package
+    needs: [package, macos]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -47,7 +78,7 @@ jobs:
         with:
           path: artifacts
       - run: rustup toolchain install
-      - name: Write the krew manifest and the checksums for both architectures
+      - name: Write the krew manifest and the checksums for all platforms
         run: |
           mkdir packages
           for runner in artifacts/*; do cp "$runner"/* packages; done

@@ -31,6 +31,14 @@ const PLUGIN: &str = "/usr/local/bin/kubectl-hanse";
 const CHECKSUMS: &str = "SHA256SUMS";
 const LICENCES: [&str; 2] = ["LICENSE", "NOTICE"];
 
+/// The operating systems and architectures for which the workflow `release` builds the plugin.
+const PLATFORMS: [(&str, &str); 4] = [
+    ("linux", "amd64"),
+    ("linux", "arm64"),
+    ("darwin", "amd64"),
+    ("darwin", "arm64"),
+];
+
 /// The CA bundles of Debian and Fedora. The operator verifies the webhook of `notify` with the
 /// bundle.
 const CA_BUNDLES: [&str; 2] = [
@@ -66,7 +74,7 @@ impl Packages {
     /// The plugin's archive.
     #[must_use]
     pub fn plugin(&self) -> PathBuf {
-        self.directory.join(plugin_name(architecture()))
+        self.directory.join(plugin_name("linux", architecture()))
     }
 
     /// Refuses a machine or a repository for which no usable image can be written.
@@ -103,16 +111,16 @@ impl Packages {
         Ok(fs::write(self.plugin(), gzip(&plugin.to_tar()?)?)?)
     }
 
-    /// Writes the krew manifest and the checksums for the packages of all architectures in the
+    /// Writes the krew manifest and the checksums for the packages of all platforms in the
     /// directory. `url` is where they will be published.
     pub fn write_index(&self, url: &str) -> Result<()> {
         let mut platforms = Vec::new();
-        for architecture in ["amd64", "arm64"] {
-            let name = plugin_name(architecture);
+        for (system, architecture) in PLATFORMS {
+            let name = plugin_name(system, architecture);
             let archive = self.directory.join(&name);
             if archive.is_file() {
                 platforms.push(json!({
-                    "selector": {"matchLabels": {"os": "linux", "arch": architecture}},
+                    "selector": {"matchLabels": {"os": system, "arch": architecture}},
                     "uri": format!("{}/{name}", url.trim_end_matches('/')),
                     "sha256": sha256(&read(&archive)?),
                     "bin": "kubectl-hanse",
@@ -278,8 +286,8 @@ fn architecture() -> &'static str {
     }
 }
 
-fn plugin_name(architecture: &str) -> String {
-    format!("kubectl-hanse-{VERSION}-linux-{architecture}.tar.gz")
+fn plugin_name(system: &str, architecture: &str) -> String {
+    format!("kubectl-hanse-{VERSION}-{system}-{architecture}.tar.gz")
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {
