@@ -41,6 +41,13 @@ jobs:
       matrix:
         command: ${{ fromJSON(needs.list.outputs.commands) }}
     runs-on: ubuntu-24.04
+    # The stories make their images from the packages of Debian 12. Real kubelets need privileges, and the root of the host's cgroups.
+    container:
+      image: python:3.15-bookworm
+      options: --privileged --cgroupns=host --init
+    defaults:
+      run:
+        shell: bash
     # A nightly job has 45 minutes after its build.
     timeout-minutes: 90
     env:
@@ -55,7 +62,13 @@ jobs:
 
       # The version and the components are those of rust-toolchain.toml.
       - name: Install Rust
-        run: rustup toolchain install
+        run: |
+          curl --proto =https --silent --show-error --fail https://sh.rustup.rs | sh -s -- -y --default-toolchain none
+          "$HOME/.cargo/bin/rustup" toolchain install
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+
+      - name: Let Git read the checkout, which belongs to the runner's user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
       - uses: actions/setup-go@v6
         with:
@@ -66,10 +79,6 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version-file: operator/cli/page/package.json
-
-      - uses: actions/setup-python@v6
-        with:
-          python-version-file: .python-version
 
       # CACHEDIR.TAG is how the tests recognise the build directory; Cargo writes it only into a new one.
       - uses: actions/cache@v5
@@ -82,25 +91,13 @@ jobs:
             target/debug
             target/testbed
             target/tools
-          key: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'e2e/testbed/**') }}
-          restore-keys: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-
-
-      # Ubuntu 24.04 has no package postgresql-15, from which the stories build the image of PostgreSQL.
-      - name: Add the packages of PostgreSQL
-        run: |
-          sudo apt-get update -qq
-          sudo apt-get install -qq postgresql-common
-          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          key: bookworm-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'e2e/testbed/**') }}
+          restore-keys: bookworm-${{ hashFiles('rust-toolchain.toml') }}-
 
       - uses: mamba-org/setup-micromamba@v2
         if: github.event_name == 'schedule'
 
-      # As root, for the real kubelets.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ${{ matrix.command }}
-
-      - name: Make the cache and the logs readable
-        if: always()
-        run: sudo chown -R "$USER" target ~/.cargo
+      - run: ${{ matrix.command }}
 
       # A fleet whose test failed leaves its logs there.
       - uses: actions/upload-artifact@v6
@@ -112,3 +109,14 @@ jobs:
             target/ci/nightly
           if-no-files-found: ignore
           retention-days: 7
+
+  # The release has the plugin for macOS, so the plugin must use no call that only Linux has.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: cargo check --locked --package kubectl-hanse

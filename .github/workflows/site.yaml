@@ -15,14 +15,12 @@ concurrency:
 jobs:
   build:
     runs-on: ubuntu-24.04
+    container: python:3.15-bookworm
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
-        with:
-          python-version-file: .python-version
       - run: HANSE_FILES_URL=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_SHA .ci/run site
       - uses: actions/upload-pages-artifact@v5
         with:
