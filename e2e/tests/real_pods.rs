@@ -279,6 +279,18 @@ async fn the_commands_of_all_guides_work_one_after_another() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and Redis: `.ci/run guides` runs it"]
+async fn the_quick_start_shows_the_data_in_the_cluster_of_another_owner() -> Result<()> {
+    Box::pin(data::quick_start::run()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress and MariaDB: `.ci/run guides` runs it"]
+async fn the_procedures_of_recovery_bring_the_data_back_and_print_the_manual() -> Result<()> {
+    Box::pin(data::recovery::run()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, WordPress, MariaDB, Redis and ipset: `.ci/run applications` runs it"]
 async fn a_team_rehearses_a_failover_and_works_in_the_survivor() -> Result<()> {
     let by_event = &Box::pin(data::survivor::run()).await?[data::BLOG.name];

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The other pages build on this page.
-const FIRST_PAGE: &str = "getting-started/protect-a-release.md";
+pub(super) const FIRST_PAGE: &str = "getting-started/protect-a-release.md";
 
 /// The public images of the examples that serve HTTP, or only have to run.
 const SERVERS: [&str; 3] = [
@@ -64,7 +64,7 @@ async fn follow_all_pages(fleet: &RealFleet) -> Result<()> {
         .map(drop)
 }
 
-async fn follow(fleet: &RealFleet, page: &str) -> Result<()> {
+pub(super) async fn follow(fleet: &RealFleet, page: &str) -> Result<()> {
     let text = fs::read_to_string(workspace::root().join("docs").join(page))?;
     for block in workspace::code_blocks(&text, "sh") {
         let mut commands = block.replace("CHART", &fleet.packages.chart().to_string_lossy());
@@ -100,18 +100,25 @@ fn runs_in(block: &str, member: &str) -> bool {
     }
 }
 
+/// The prerequisites of [`FIRST_PAGE`]: the folder of the examples, and the images of the blog.
+pub(super) async fn provide_the_blog(fleet: &RealFleet) -> Result<()> {
+    let images = workspace::target_dir().join("testbed/blog");
+    blog::script("build.sh", &images).await?;
+    for machine in &fleet.machines {
+        for archive in ["wordpress.tar", "mariadb.tar"] {
+            machine.import_image(&images.join(archive)).await?;
+        }
+    }
+    let copy = format!("cp -r '{}/examples' .", workspace::root().display());
+    fleet.machine(HOME)?.shell(&copy).await.map(drop)
+}
+
 /// The examples, their images, `CloudNativePG`, and the CRDs of cert-manager.
 async fn provide_prerequisites(fleet: &RealFleet) -> Result<()> {
-    let (work, images) = (
-        fleet.work.path(),
-        workspace::target_dir().join("testbed/blog"),
-    );
-    blog::script("build.sh", &images).await?;
-    let copy = format!(
-        "cp -r '{}/examples' .; sed -i '/^ *command: /d' examples/gateway.yaml examples/single.yaml",
-        workspace::root().display()
-    );
-    fleet.machine(HOME)?.shell(&copy).await?;
+    provide_the_blog(fleet).await?;
+    let work = fleet.work.path();
+    let drop_commands = "sed -i '/^ *command: /d' examples/gateway.yaml examples/single.yaml";
+    fleet.machine(HOME)?.shell(drop_commands).await?;
     fs::write(
         work.join("examples/data-volumes.yaml"),
         setup::example(FILES),
@@ -121,7 +128,7 @@ async fn provide_prerequisites(fleet: &RealFleet) -> Result<()> {
         setup::example(ORDERS),
     )?;
 
-    let mut archives = vec![images.join("wordpress.tar"), images.join("mariadb.tar")];
+    let mut archives = Vec::new();
     for (number, name) in SERVERS.into_iter().enumerate() {
         let mut files = Archive::default();
         files.add_program(
@@ -157,7 +164,7 @@ async fn provide_prerequisites(fleet: &RealFleet) -> Result<()> {
 
 /// Does the job of a cloud's controllers for ever: each Ingress and each Service of type
 /// `LoadBalancer` gets the machine's address.
-async fn assign_load_balancers(machine: &Machine) {
+pub(super) async fn assign_load_balancers(machine: &Machine) {
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": machine.address()}]}}});
     let script = format!(
         r#"assign() {{

@@ -1,0 +1,108 @@
+//! Follows `docs/getting-started/kind.md` with its script. These machines take the place of kind's
+//! clusters, so the lines that call kind, Docker and Cargo do not run.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
+
+use anyhow::{Result, ensure};
+
+use super::{HOME, page::ensure_printed, setup};
+use crate::{
+    condition::{SOON, await_condition},
+    package::{Archive, DEFAULT_REPOSITORY, Image, VERSION, add_libraries},
+    real::{OPERATOR_REPOSITORY, RealFleet},
+    workspace,
+};
+
+const PAGE: &str = include_str!("../../../../docs/getting-started/kind.md");
+
+/// The machine in whose network the user's commands run, because it never loses power.
+const LAPTOP: &str = "riga";
+
+/// A checkout whose `clusters.sh` does nothing, and Helm as a program.
+const PREPARE: &str = r#"mkdir examples; cp -r "$ROOT/examples/kind" examples; ln -s "$ROOT/charts" .
+    echo '#!/bin/sh' >examples/kind/clusters.sh
+    printf '#!/bin/sh\nexec "$TESTBED" helm "$@"\n' >bin/helm; chmod +x bin/helm"#;
+
+/// Writes the context of the cluster `NAME` as kind does.
+const ADD_CONTEXT: &str = r#"kubectl config set-cluster kind-$NAME --server=https://$API --certificate-authority=$NAME/pki/ca.crt
+    kubectl config set-credentials kind-$NAME --client-certificate=$NAME/pki/admin.crt --client-key=$NAME/pki/admin.key
+    kubectl config set-context kind-$NAME --cluster=kind-$NAME --user=kind-$NAME"#;
+
+/// Fails if a command fails, or if the commands do not print the output that the page shows.
+pub async fn run() -> Result<()> {
+    let mut fleet = Box::pin(setup::boot("quick-start", &[])).await?;
+    replace_kind(&fleet).await?;
+    let mut printed = String::new();
+    for block in workspace::code_blocks(PAGE, "sh") {
+        match block.as_str() {
+            "cargo install --locked --path operator/cli" => {}
+            "docker kill lubeck-control-plane" => fleet.power_off(HOME).await?,
+            "docker start lubeck-control-plane" => fleet.power_on(HOME).await?,
+            "kind delete clusters lubeck bergen riga" => await_rejoin(&fleet).await?,
+            commands => printed += &on_the_laptop(&fleet, commands).await?,
+        }
+    }
+    for shown in workspace::code_blocks(PAGE, "text") {
+        ensure_printed(&shown, &printed)?;
+    }
+    fleet.end().await
+}
+
+async fn on_the_laptop(fleet: &RealFleet, commands: &str) -> Result<String> {
+    let script = format!("exec 2>&1; export KUBECONFIG=$PWD/kind.kubeconfig\n{commands}");
+    let printed = fleet.machine(LAPTOP)?.shell(&script).await?;
+    writeln!(io::stderr(), "$ {commands}\n{printed}")?;
+    Ok(printed)
+}
+
+/// Gives the user a context for each cluster, and each node the images that it would load or pull.
+async fn replace_kind(fleet: &RealFleet) -> Result<()> {
+    let root = workspace::root();
+    on_the_laptop(fleet, &format!("ROOT='{}'; {PREPARE}", root.display())).await?;
+    let redis = fleet.work.path().join("redis.tar");
+    write_redis_image(&redis).await?;
+    let packaged = format!("{OPERATOR_REPOSITORY}:{VERSION}");
+    let built = format!("docker.io/library/{DEFAULT_REPOSITORY}:{VERSION}");
+    for machine in &fleet.machines {
+        let variables = format!("NAME={} API={}", machine.name(), machine.socket(6443));
+        on_the_laptop(fleet, &format!("{variables}; {ADD_CONTEXT}")).await?;
+        machine.import_image(&redis).await?;
+        let tag = ["ctr", "-n=k8s.io", "images", "tag", &packaged, &built];
+        machine.on_node(&tag).await?;
+    }
+    Ok(())
+}
+
+/// Debian's Redis under the name of the public image.
+async fn write_redis_image(archive: &Path) -> Result<()> {
+    let mut files = Archive::default();
+    for program in ["/usr/bin/redis-server", "/usr/bin/redis-cli"] {
+        files.add_program(program, fs::read(program)?);
+        add_libraries(&mut files, Path::new(program)).await?;
+    }
+    let image = Image {
+        name: "docker.io/library/redis:8",
+        entrypoint: "/usr/bin/redis-server",
+        command: "--help",
+        environment: &["PATH=/usr/bin"],
+        files,
+    };
+    image.write(archive)
+}
+
+/// The returned cluster follows the new primary, as the page promises.
+async fn await_rejoin(fleet: &RealFleet) -> Result<()> {
+    let home = fleet.machine(HOME)?;
+    let get = r#"kubectl get fwl notes -n shop -o jsonpath='{.status.data.primary} {.status.data.copies[?(@.member=="lubeck")].state}'"#;
+    await_condition("lubeck follows bergen", SOON, async || {
+        let state = home.shell(get).await?;
+        ensure!(state == "bergen Current", "{state}");
+        Ok(())
+    })
+    .await?;
+    Ok(())
+}
