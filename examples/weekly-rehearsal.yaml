@@ -34,7 +34,7 @@ spec:
           securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
           containers:
             - name: rehearsal
-              image: registry.example/kubectl-hanse:0.2.0
+              image: registry.example/kubectl-hanse:0.3.0
               args: [drill, shop/blog, --rehearse, --check=/check/blog-check.yaml]
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
               volumeMounts: [{name: check, mountPath: /check}]

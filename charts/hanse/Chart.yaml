@@ -2,8 +2,8 @@ apiVersion: v2
 name: hanse
 description: One member of a Hanse federation. Clusters of independent owners that take over each other's workloads, without a hub.
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">=1.33.0-0"
 keywords: [federation, multi-cluster, failover, operator]
 annotations:

@@ -81,7 +81,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 28] = [
     ),
     (
         "HANSE_FENCE_IMAGE",
-        "hanse-operator:0.2.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+        "hanse-operator:0.3.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
     ),
     ("HANSE_FOUND", "true"),
     ("HANSE_GATEWAY_ADDRESS", "gateway.acme.example:7445"),

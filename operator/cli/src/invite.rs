@@ -219,7 +219,7 @@ it like a password, outside this cluster. When all your clusters are down, run t
     --set member.name=MEMBER-NAME,member.owner={owner},peer.address=HOST:7443,peer.service.type=LoadBalancer \
     --set-file federation.invitation=invitation.txt
 
-  CHART         the chart that `cargo packages` has built, such as target/packages/hanse-0.2.0.tgz"
+  CHART         the chart that `cargo packages` has built, such as target/packages/hanse-0.3.0.tgz"
         )
     };
     format!(
