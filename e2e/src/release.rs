@@ -62,6 +62,14 @@ impl Release {
         Ok(Self { sources, binaries })
     }
 
+    /// The tag of the image that its chart runs by default.
+    pub(crate) fn image_tag(&self) -> Result<String> {
+        let text = fs::read_to_string(self.sources.join("charts/hanse/Chart.yaml"))?;
+        let chart: serde_yaml::Value = serde_yaml::from_str(&text)?;
+        let tag = chart["appVersion"].as_str();
+        Ok(tag.context("the chart has no appVersion")?.to_owned())
+    }
+
     /// The directory of its chart.
     #[must_use]
     pub fn chart(&self) -> String {

@@ -209,12 +209,15 @@ impl Packages {
         Ok(files)
     }
 
-    /// Writes the image of an operator of version 0.1.0 that was built from a released commit,
-    /// and returns its path.
-    pub async fn write_released_image(&self, operator: &Path) -> Result<PathBuf> {
+    /// Writes the image of an operator that was built from a released commit, and returns its path.
+    pub async fn write_released_image(&self, operator: &Path, tag: &str) -> Result<PathBuf> {
+        ensure!(
+            tag != VERSION,
+            "the release and this checkout both have the version {tag}, so their images would have one name: raise the version"
+        );
         let path = self.directory.with_file_name("released.tar");
         // Without optimisation, the parser of expressions overflows the default stack of a thread.
-        self.write_image(operator, "0.1.0", &["RUST_MIN_STACK=16777216"], &path)
+        self.write_image(operator, tag, &["RUST_MIN_STACK=16777216"], &path)
             .await?;
         Ok(path)
     }

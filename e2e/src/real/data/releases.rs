@@ -90,8 +90,8 @@ pub(super) async fn federate(
     owners: [&str; 3],
     values: &str,
 ) -> Result<()> {
-    let operator = release.binaries.operator();
-    let image = fleet.packages.write_released_image(operator).await?;
+    let (operator, tag) = (release.binaries.operator(), release.image_tag()?);
+    let image = fleet.packages.write_released_image(operator, &tag).await?;
     let (chart, cli) = (release.chart(), release.binaries.cli().display());
     let policy = fs::read_to_string(release.sources.join("examples/hosting-policy.yaml"))?;
     for (machine, owner) in fleet.machines.iter().zip(owners) {
