@@ -35,8 +35,9 @@ use crate::{
 /// The workloads that a warning names.
 const NAMED_PRIMARIES: usize = 10;
 
-/// The longest wait for the copy that allows a handover.
-const HANDOVER_WITHIN: Duration = Duration::from_mins(1);
+/// The longest wait for the copy that allows a handover. A former primary rejoins only after its
+/// successor has stayed ready for half a minute.
+const HANDOVER_WITHIN: Duration = Duration::from_mins(2);
 
 /// The longest wait for a move that is under way, before a loss is accepted.
 const MOVES_WITHIN: Duration = Duration::from_mins(1);
@@ -158,21 +159,22 @@ pub(crate) async fn promote(
         .await;
     };
     let started = format!("{workload} has started in {member}.");
-    if plan::is_moving(&workload.status, member) {
-        await_move(&mut workload, member, promote.common.timeout, streams).await?;
-        if plan::has_started(&workload.status, member) {
-            return streams.answer_line(&started);
-        }
+    let timeout = promote.common.timeout;
+    if ends_move_in(&mut workload, member, timeout, streams).await? {
+        return streams.answer_line(&started);
     }
-    if plan::may_soon_hand_over(&workload.status, member) {
-        let within = HANDOVER_WITHIN.min(promote.common.timeout);
+    if plan::may_soon_hand_over(&workload.spec, &workload.status, member) {
+        let within = HANDOVER_WITHIN.min(timeout);
         streams.explain(&format!(
             "waiting up to {} s for the next copy in {member}, so that no write is lost\n",
             within.as_secs()
         ))?;
         workload
-            .follow_while(within, |status| plan::may_soon_hand_over(status, member))
+            .follow_while(within, |status| plan::awaits_handover(status, member))
             .await?;
+        if ends_move_in(&mut workload, member, timeout, streams).await? {
+            return streams.answer_line(&started);
+        }
     }
     let plan = plan::promote(&workload.status, member);
     let is_handover = plan.as_ref().is_ok_and(Plan::is_handover);
@@ -188,9 +190,7 @@ pub(crate) async fn promote(
                 !plan::is_moving(status, member) && !plan::is_ready_in(status, member)
             };
             workload.follow_while(SHOWN_WITHIN, is_unmoved).await?;
-            if plan::is_moving(&workload.status, member) {
-                await_move(&mut workload, member, promote.common.timeout, streams).await?;
-            }
+            ends_move_in(&mut workload, member, timeout, streams).await?;
             if !plan::is_ready_in(&workload.status, member) {
                 return Err(refusal);
             }
@@ -201,12 +201,16 @@ pub(crate) async fn promote(
 }
 
 /// Waits for the end of a move that a return to the source, a deletion or another call has begun.
-async fn await_move(
+/// Returns whether there was such a move, and it has ended in `member`.
+async fn ends_move_in(
     workload: &mut Workload,
     member: &str,
     timeout: Duration,
     streams: &mut Streams<'_>,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
+    if !plan::is_moving(&workload.status, member) {
+        return Ok(false);
+    }
     let within = MOVES_WITHIN.min(timeout);
     streams.explain(&format!(
         "the primary is moving already: waiting up to {} s for its start\n",
@@ -214,7 +218,8 @@ async fn await_move(
     ))?;
     workload
         .follow_while(within, |status| plan::is_moving(status, member))
-        .await
+        .await?;
+    Ok(plan::has_started(&workload.status, member))
 }
 
 pub(crate) async fn accept_loss(

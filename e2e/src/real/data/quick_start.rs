@@ -42,7 +42,7 @@ pub async fn run() -> Result<()> {
             "cargo install --locked --path operator/cli" => {}
             "docker kill lubeck-control-plane" => fleet.power_off(HOME).await?,
             "docker start lubeck-control-plane" => fleet.power_on(HOME).await?,
-            "kind delete clusters lubeck bergen riga" => await_rejoin(&fleet).await?,
+            "kind delete clusters lubeck bergen riga" => await_return(&fleet).await?,
             commands => printed += &on_the_laptop(&fleet, commands).await?,
         }
     }
@@ -94,15 +94,12 @@ async fn write_redis_image(archive: &Path) -> Result<()> {
     image.write(archive)
 }
 
-/// The returned cluster follows the new primary, as the page promises.
-async fn await_rejoin(fleet: &RealFleet) -> Result<()> {
+/// The application returns to its source with the write that it took in bergen.
+async fn await_return(fleet: &RealFleet) -> Result<()> {
     let home = fleet.machine(HOME)?;
-    let get = r#"kubectl get fwl notes -n shop -o jsonpath='{.status.data.primary} {.status.data.copies[?(@.member=="lubeck")].state}'"#;
-    await_condition("lubeck follows bergen", SOON, async || {
-        let state = home.shell(get).await?;
-        ensure!(state == "bergen Current", "{state}");
-        Ok(())
-    })
-    .await?;
+    let get = "kubectl exec -n shop deploy/notes -c redis -- redis-cli get greeting";
+    let greeting = await_condition("Redis runs in lubeck", SOON, async || home.shell(get).await);
+    let greeting = greeting.await?;
+    ensure!(greeting.trim() == "hello from bergen", "{greeting}");
     Ok(())
 }

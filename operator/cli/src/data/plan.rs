@@ -7,11 +7,11 @@ use hanse_core::{
     id::{Epoch, MemberName},
 };
 use hanse_crds::{
-    ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, OlderCopy,
-    PlacementState,
+    ConditionStatus, CopyState, CopyStatus, DataCommit, DataRejoin, DataStatus,
+    FederatedWorkloadSpec, FederatedWorkloadStatus, OlderCopy, PlacementState,
     condition::{
         DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED,
-        SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED,
+        SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED, WRITES_SET_ASIDE,
     },
 };
 use k8s_openapi::jiff::Timestamp;
@@ -173,14 +173,39 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
     replacement(data, Some(copy))
 }
 
-/// Whether `promote` would lose writes although the primary is ready and the copy is current. One
-/// failed attempt to copy, as after a restart of the primary's pods, is enough for that.
-pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str) -> bool {
-    let is_current = living_copy(status, member).is_ok_and(|copy| copy.state == CopyState::Current);
-    let is_ready = data(status).is_ok_and(|data| is_primary_ready(status, data));
-    let loses_writes = promote(status, member)
-        .is_ok_and(|plan| matches!(plan.decision, DataDecision::Promote { .. }));
-    is_current && is_ready && loses_writes
+/// Whether `promote` would lose writes or refuse, although the ready primary needs no decision to
+/// give `member` a current copy. Its last attempt to copy has failed, as after a restart of the
+/// primary's pods, or its first copy is under way, or it is a former primary that rejoins by itself.
+pub(super) fn may_soon_hand_over(
+    spec: &FederatedWorkloadSpec,
+    status: &FederatedWorkloadStatus,
+    member: &str,
+) -> bool {
+    let catches_up = living_copy(status, member).is_ok_and(|copy| match copy.state {
+        CopyState::Current | CopyState::Pending => true,
+        CopyState::Diverged => rejoins_by_itself(spec),
+        CopyState::Behind | CopyState::Lost => false,
+    });
+    catches_up && awaits_handover(status, member)
+}
+
+fn rejoins_by_itself(spec: &FederatedWorkloadSpec) -> bool {
+    spec.data.as_ref().is_some_and(|data| match data.rejoin {
+        Some(rejoin) => rejoin == DataRejoin::Automatic,
+        None => data.commit == Some(DataCommit::Quorum),
+    })
+}
+
+/// Whether only the copy in `member` keeps the ready primary from a handover. A copy may pass
+/// through any state while it rejoins.
+pub(super) fn awaits_handover(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    let mut conditions = status.conditions.iter();
+    let awaits_owner = conditions.any(|row| row.reason == WRITES_SET_ASIDE)
+        && living_copy(status, member).is_ok_and(|copy| copy.state == CopyState::Diverged);
+    data(status).is_ok_and(|data| data.primary != member && is_primary_ready(status, data))
+        && status.excluded.iter().all(|row| row.member != member)
+        && !awaits_owner
+        && !promote(status, member).is_ok_and(|plan| plan.is_handover())
 }
 
 /// Whether a planned move is under way that may end in `member`.

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use hanse_crds::{
     ConditionStatus::{False, True},
-    FederatedWorkload, FederatedWorkloadStatus, PlacementState,
+    CopyState, FederatedWorkload, FederatedWorkloadStatus, PlacementState,
     names::{DATA_REQUEST_ANNOTATION, VOTE_REJECTED},
 };
 use serde_json::{Value, json};
@@ -75,17 +75,33 @@ fn promote_hands_over_only_while_the_data_is_being_copied() {
     }
 }
 
+fn with_rejoin(mut workload: FederatedWorkload, rejoin: &str) -> FederatedWorkload {
+    let data = json!({"driver": "Volumes", "rejoin": rejoin});
+    workload.spec.data = serde_json::from_value(data).unwrap();
+    workload
+}
+
 #[test]
-fn promote_waits_for_a_handover_only_from_a_ready_primary_to_a_current_copy() {
-    for (primary, copy, is_protected, waits) in [
-        (PlacementState::Ready, "Current", False, true),
-        (PlacementState::Ready, "Current", True, false),
-        (PlacementState::Ready, "Behind", False, false),
-        (PlacementState::Lost, "Current", False, false),
+fn promote_waits_for_a_handover_only_from_a_ready_primary_to_a_copy_that_catches_up() {
+    use PlacementState::{Lost, Ready};
+    for (primary, copy, rejoin, reason, waits) in [
+        (Ready, "Current", "Manual", "CopyFailing", true),
+        (Ready, "Current", "Manual", "RehearsalFailed", false),
+        (Ready, "Pending", "Manual", "FirstCopy", true),
+        (Ready, "Behind", "Automatic", "CopyFailing", false),
+        (Ready, "Diverged", "Automatic", "NoFollower", true),
+        (Ready, "Diverged", "Automatic", "WritesSetAside", false),
+        (Ready, "Diverged", "Manual", "NoFollower", false),
+        (Lost, "Diverged", "Automatic", "NoFollower", false),
+        (Lost, "Current", "Manual", "CopyFailing", false),
     ] {
-        let mut workload = workload(primary, copy);
-        testing::condition(&mut workload, "Protected", is_protected, "CopyFailing", "");
-        assert_eq!(plan::may_soon_hand_over(&status(workload), "b"), waits);
+        let mut workload = with_rejoin(workload(primary, copy), rejoin);
+        testing::condition(&mut workload, "Protected", False, reason, "");
+        assert_eq!(
+            plan::may_soon_hand_over(&workload.spec.clone(), &status(workload), "b"),
+            waits,
+            "{primary:?} {copy} {rejoin} {reason}"
+        );
     }
 }
 
@@ -186,6 +202,22 @@ async fn promote_accepts_no_loss_in_the_middle_of_a_handover() {
         let states = vec![stopped(reason), stopped(reason), rejected(stopped(reason))];
         assert_eq!(promote_b(states).await.1, ["promote"], "{reason}");
     }
+}
+
+/// A third member's copy makes `Protected` true while the former primary has not rejoined yet.
+#[tokio::test(start_paused = true)]
+async fn promote_loses_no_write_to_a_former_primary_that_is_about_to_rejoin() {
+    let mut diverged = with_rejoin(ready_in("a"), "Automatic");
+    let data = testing::status(&mut diverged).data.as_mut().unwrap();
+    data.copies[0].state = CopyState::Diverged;
+
+    let rejoined = vec![diverged.clone(), ready_in("a"), rejected(ready_in("a"))];
+    assert_eq!(promote_b(rejoined).await.1, ["handOver"]);
+
+    let has_returned_by_itself = vec![diverged, stopped("Moving"), ready_in("b")];
+    let (answer, decisions) = promote_b(has_returned_by_itself).await;
+    assert_eq!(answer, "shop/files has started in b.\n");
+    assert_eq!(decisions, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
