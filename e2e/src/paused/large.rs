@@ -121,6 +121,13 @@ impl Copier {
         self.gauge("hanse_copy_transferred_bytes").await
     }
 
+    /// The automatic interval in seconds. The follower publishes it only after it has tidied its
+    /// store, which ends later than the copy.
+    async fn interval(&self) -> Result<u32> {
+        let read = async || self.gauge("hanse_copy_interval_seconds").await;
+        Ok(await_condition("the follower has chosen an interval", SOON, read).await?)
+    }
+
     async fn gauge<T: FromStr<Err: Error + Send + Sync + 'static>>(&self, name: &str) -> Result<T> {
         let metrics = request(self.status, "GET /metrics").await?;
         let value = metrics.lines().find_map(|line| line.strip_prefix(name));
@@ -174,18 +181,14 @@ impl Site {
     async fn load_at_automatic_interval(&self, copier: &Copier) -> Result<Value> {
         fs::write(self.work.join("auto"), u32::MAX.to_string())?;
         self.copy_under_load(copier).await?;
-        let minutes_of = async |copies: u32| {
-            let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
-            anyhow::Ok((copies * interval).div_ceil(60))
-        };
-        let period = minutes_of(1).await?;
+        let period = copier.interval().await?.div_ceil(60);
         if period < LONGEST_INTERVAL_MINUTES {
             self.load(period).await?;
         }
-        let minutes = minutes_of(AUTOMATIC_COPIES).await?;
+        let minutes = (AUTOMATIC_COPIES * copier.interval().await?).div_ceil(60);
         let minutes = minutes.min(2 * LONGEST_INTERVAL_MINUTES);
         let transactions = self.load(minutes).await?;
-        let interval: u32 = copier.gauge("hanse_copy_interval_seconds").await?;
+        let interval = copier.interval().await?;
         Ok(json!({"transactions_per_s": transactions, "minutes": minutes, "interval_s": interval}))
     }
 
