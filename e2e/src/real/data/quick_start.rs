@@ -28,9 +28,9 @@ const PREPARE: &str = r#"mkdir examples; cp -r "$ROOT/examples/kind" examples; l
     printf '#!/bin/sh\nexec "$TESTBED" helm "$@"\n' >bin/helm; chmod +x bin/helm"#;
 
 /// Writes the context of the cluster `NAME` as kind does.
-const ADD_CONTEXT: &str = r#"kubectl config set-cluster kind-$NAME --server=https://$API --certificate-authority=$NAME/pki/ca.crt
+const ADD_CONTEXT: &str = "kubectl config set-cluster kind-$NAME --server=https://$API --certificate-authority=$NAME/pki/ca.crt
     kubectl config set-credentials kind-$NAME --client-certificate=$NAME/pki/admin.crt --client-key=$NAME/pki/admin.key
-    kubectl config set-context kind-$NAME --cluster=kind-$NAME --user=kind-$NAME"#;
+    kubectl config set-context kind-$NAME --cluster=kind-$NAME --user=kind-$NAME";
 
 /// Fails if a command fails, or if the commands do not print the output that the page shows.
 pub async fn run() -> Result<()> {
