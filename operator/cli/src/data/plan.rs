@@ -5,10 +5,11 @@ use hanse_core::{
     cause::{Cause, older::cause_in},
     data::DataDecision,
     id::{Epoch, MemberName},
+    workload::DataRules,
 };
 use hanse_crds::{
-    ConditionStatus, CopyState, CopyStatus, DataCommit, DataRejoin, DataStatus,
-    FederatedWorkloadSpec, FederatedWorkloadStatus, OlderCopy, PlacementState,
+    ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadSpec,
+    FederatedWorkloadStatus, OlderCopy, PlacementState,
     condition::{
         DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED,
         SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED, WRITES_SET_ASIDE,
@@ -190,10 +191,8 @@ pub(super) fn may_soon_hand_over(
 }
 
 fn rejoins_by_itself(spec: &FederatedWorkloadSpec) -> bool {
-    spec.data.as_ref().is_some_and(|data| match data.rejoin {
-        Some(rejoin) => rejoin == DataRejoin::Automatic,
-        None => data.commit == Some(DataCommit::Quorum),
-    })
+    let rules = serde_json::to_value(&spec.data).and_then(serde_json::from_value::<DataRules>);
+    rules.is_ok_and(|rules| rules.rejoins())
 }
 
 /// Whether only the copy in `member` keeps the ready primary from a handover. A copy may pass
