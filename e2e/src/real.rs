@@ -161,12 +161,19 @@ impl RealFleet {
 
     /// Gives each machine an image of a program of this host, with its shared libraries.
     pub async fn import_program(&self, image: &str, program: &str) -> Result<()> {
+        self.import_programs(image, &[program]).await
+    }
+
+    /// The same with several programs, of which the first is the entrypoint.
+    async fn import_programs(&self, image: &str, programs: &[&str]) -> Result<()> {
         let mut files = Archive::default();
-        files.add_program(program, fs::read(program)?);
-        add_libraries(&mut files, Path::new(program)).await?;
+        for program in programs {
+            files.add_program(program, fs::read(program)?);
+            add_libraries(&mut files, Path::new(program)).await?;
+        }
         let image = Image {
             name: image,
-            entrypoint: program,
+            entrypoint: programs.first().context("an image needs a program")?,
             command: "--help",
             environment: &[],
             files,

@@ -1,18 +1,14 @@
 //! Follows `docs/getting-started/kind.md` with its script. These machines take the place of kind's
 //! clusters, so the lines that call kind, Docker and Cargo do not run.
 
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::Path,
-};
+use std::io::{self, Write as _};
 
 use anyhow::{Result, ensure};
 
 use super::{HOME, page::ensure_printed, setup};
 use crate::{
     condition::{SOON, await_condition},
-    package::{Archive, DEFAULT_REPOSITORY, Image, VERSION, add_libraries},
+    package::{DEFAULT_REPOSITORY, VERSION},
     real::{OPERATOR_REPOSITORY, RealFleet},
     workspace,
 };
@@ -63,35 +59,19 @@ async fn on_the_laptop(fleet: &RealFleet, commands: &str) -> Result<String> {
 async fn replace_kind(fleet: &RealFleet) -> Result<()> {
     let root = workspace::root();
     on_the_laptop(fleet, &format!("ROOT='{}'; {PREPARE}", root.display())).await?;
-    let redis = fleet.work.path().join("redis.tar");
-    write_redis_image(&redis).await?;
+    let redis = ["/usr/bin/redis-server", "/usr/bin/redis-cli"];
+    fleet
+        .import_programs("docker.io/library/redis:8", &redis)
+        .await?;
     let packaged = format!("{OPERATOR_REPOSITORY}:{VERSION}");
     let built = format!("docker.io/library/{DEFAULT_REPOSITORY}:{VERSION}");
     for machine in &fleet.machines {
         let variables = format!("NAME={} API={}", machine.name(), machine.socket(6443));
         on_the_laptop(fleet, &format!("{variables}; {ADD_CONTEXT}")).await?;
-        machine.import_image(&redis).await?;
         let tag = ["ctr", "-n=k8s.io", "images", "tag", &packaged, &built];
         machine.on_node(&tag).await?;
     }
     Ok(())
-}
-
-/// Debian's Redis under the name of the public image.
-async fn write_redis_image(archive: &Path) -> Result<()> {
-    let mut files = Archive::default();
-    for program in ["/usr/bin/redis-server", "/usr/bin/redis-cli"] {
-        files.add_program(program, fs::read(program)?);
-        add_libraries(&mut files, Path::new(program)).await?;
-    }
-    let image = Image {
-        name: "docker.io/library/redis:8",
-        entrypoint: "/usr/bin/redis-server",
-        command: "--help",
-        environment: &["PATH=/usr/bin"],
-        files,
-    };
-    image.write(archive)
 }
 
 /// The application returns to its source with the write that it took in bergen.
