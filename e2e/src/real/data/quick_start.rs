@@ -4,6 +4,7 @@
 use std::io::{self, Write as _};
 
 use anyhow::{Result, ensure};
+use hanse_core::state::Outage;
 
 use super::{HOME, page::ensure_printed, setup};
 use crate::{
@@ -37,7 +38,10 @@ pub async fn run() -> Result<()> {
         match block.as_str() {
             "cargo install --locked --path operator/cli" => {}
             "docker kill lubeck-control-plane" => fleet.power_off(HOME).await?,
-            "docker start lubeck-control-plane" => fleet.power_on(HOME).await?,
+            "docker start lubeck-control-plane" => {
+                await_recovery_time(&fleet).await?;
+                fleet.power_on(HOME).await?;
+            }
             "kind delete clusters lubeck bergen riga" => await_return(&fleet).await?,
             commands => printed += &on_the_laptop(&fleet, commands).await?,
         }
@@ -71,6 +75,23 @@ async fn replace_kind(fleet: &RealFleet) -> Result<()> {
         let tag = ["ctr", "-n=k8s.io", "images", "tag", &packaged, &built];
         machine.on_node(&tag).await?;
     }
+    Ok(())
+}
+
+/// `outages` reports the time until the application was ready on its copy.
+async fn await_recovery_time(fleet: &RealFleet) -> Result<()> {
+    let laptop = fleet.machine(LAPTOP)?;
+    await_condition("the outage has its recovery time", SOON, async || {
+        let printed = laptop.shell("kubectl hanse outages -o json").await?;
+        let outages: Vec<Outage> = serde_json::from_str(&printed)?;
+        let cost = outages.last().and_then(|outage| outage.cost);
+        ensure!(
+            cost.is_some_and(|it| it.replicas == 1 && it.ready_ms > it.lost_ms),
+            "{printed}"
+        );
+        Ok(())
+    })
+    .await?;
     Ok(())
 }
 

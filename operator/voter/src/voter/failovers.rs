@@ -9,7 +9,7 @@ use hanse_core::{
     per_host::PerHost,
     reason::Reason,
     slice::{PlacementPhase, PlacementReport},
-    state::{OutageCost, State},
+    state::{Lease, OutageCost, State},
     workload::Share,
 };
 use prometheus::HistogramVec;
@@ -79,10 +79,17 @@ impl Failovers {
 
     /// Records that the ledger has applied the placement changes `rows` to the state `before`.
     pub(super) fn placed(&mut self, now: Duration, before: &State, rows: &[PlacementChange]) {
-        for row in rows {
+        let is_lost = |name: &MemberName| {
+            let member = before.members.get(name);
+            member.is_some_and(|it| matches!(it.lease, Lease::Lost { .. }))
+        };
+        // The pods of a prepared row only wait behind their fences.
+        for row in rows.iter().filter(|row| !row.prepared) {
             let (cause, member) = match &row.reason {
                 Reason::MemberSilent { member } => ("silent", member),
                 Reason::MemberLost { member } => ("lost", member),
+                // An owner may also promote a copy while the primary's member is alive.
+                Reason::DataLost { member, .. } if is_lost(member) => ("lost", member),
                 _ => continue,
             };
             let had = before.placements.get(&row.workload, &row.member);
@@ -198,6 +205,14 @@ mod tests {
             row(away("acme-1")),
             row(away("acme-2")),
             row(Reason::WorkloadChanged),
+            row(Reason::DataLost {
+                member: "acme-1".parse().unwrap(),
+                after_ms: None,
+            }),
+            PlacementChange {
+                prepared: true,
+                ..row(away("acme-1"))
+            },
         ];
         failovers.placed(Duration::from_secs(12), &State::default(), &rows);
         let placed = durations.with_label_values(&["silent", "placed"]);
