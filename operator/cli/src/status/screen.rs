@@ -79,6 +79,9 @@ fn verdict(report: &Report, paint: Paint) -> String {
                     count(hosted, "workload")
                 )
             }
+            0 if !report.kept_copies.is_empty() => {
+                "no workload runs, and only kept copies are left".to_owned()
+            }
             0 => "there is no workload yet".to_owned(),
             number => format!(
                 "{} ready, able to survive the loss of any one member",
