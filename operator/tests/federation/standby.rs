@@ -43,14 +43,20 @@ async fn attach_standby(member: &Member, stop: CancellationToken) -> Uplink {
     standby
 }
 
-/// Returns when the leader has handled the reports. Only the first lookup can overtake them on the
-/// stream.
+/// Returns when the leader has handled the reports. Only the first lookup on a stream can overtake
+/// them. A lookup gets no answer while the uplink changes its stream, as a new voter's uplink does.
 async fn deliver(uplink: &Uplink, reports: Reports) {
     uplink.report(reports);
-    for _ in 0..2 {
-        let lookup = Lookup::KeyShare(Digest([0; 32]));
-        uplink.look_up(lookup).await.unwrap();
-    }
+    let mut standing = uplink.standing();
+    let two_answers_in_a_row = async {
+        let mut answers = 0;
+        while answers < 2 {
+            standing.wait_for(|it| it.told_as.is_some()).await.unwrap();
+            let found = uplink.look_up(Lookup::KeyShare(Digest([0; 32]))).await;
+            answers = if found.is_some() { answers + 1 } else { 0 };
+        }
+    };
+    timeout(PATIENCE, two_answers_in_a_row).await.unwrap();
 }
 
 /// An operator that has just lost its role attaches as a standby, and may drop its reports only
