@@ -196,4 +196,9 @@ impl Scene {
             replicas.collect()
         })
     }
+
+    /// The state of the running replica that has applied the most entries.
+    pub(crate) fn newest_state(&self) -> Option<Arc<State>> {
+        self.states().into_values().max_by_key(|state| state.index)
+    }
 }

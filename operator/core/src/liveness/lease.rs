@@ -121,6 +121,8 @@ pub struct Lessor {
     held: BTreeMap<MemberName, Deadline>,
     /// When the leader's process was last known to run.
     awake: Duration,
+    /// Whether the leader hears no quorum.
+    is_cut_off: bool,
     /// The lost or revoked members whose `Single` workloads may still be running, with the time at
     /// which those workloads have certainly stopped.
     unfenced: BTreeMap<MemberName, (Epoch, Duration)>,
@@ -153,8 +155,8 @@ struct Deadline {
     epoch: Epoch,
     ends: Duration,
     pulse: FailureDetector,
-    /// Whether the member has sent a heartbeat in this term.
-    heard: bool,
+    /// When the member last sent a heartbeat in this term.
+    heard: Option<Duration>,
     /// If the member was the previous leader, the time of its last message as leader.
     led_until: Option<Duration>,
     /// Set once `Lessor::due` has reported the expiry. Later heartbeats are ignored, because the
@@ -253,7 +255,7 @@ impl Lessor {
                     epoch,
                     ends: now + self.longest,
                     pulse: FailureDetector::new(now),
-                    heard: false,
+                    heard: None,
                     led_until: None,
                     due: false,
                     relay: None,
@@ -314,7 +316,7 @@ impl Lessor {
                         deadline.allow_for_relay(&self.relays, self.timings);
                         deadline.pulse.heard(now, role, self.timings);
                         deadline.relay = None;
-                        deadline.heard = true;
+                        deadline.heard = Some(now);
                         Some(self.timings)
                     }
                     Some(_) | None => None,
@@ -342,22 +344,36 @@ impl Lessor {
     #[must_use]
     pub fn last_heard(&self, member: &MemberName) -> Option<Duration> {
         let deadline = self.held.get(member)?;
-        let heard = deadline.heard.then(|| deadline.pulse.last_heard());
-        heard.or(deadline.led_until)
+        deadline.heard.or(deadline.led_until)
     }
 
     /// Detects pauses of the leader's process. A dedicated task must call this method every
     /// [`Timings::look_every`]. A late call means that the process was paused and received no
     /// heartbeats, so every deadline moves by the delay.
     pub fn awake(&mut self, now: Duration) {
-        let lateness = now.saturating_sub(self.awake + self.timings.look_every());
-        self.awake = now;
-        // A shorter delay is normal timer jitter.
-        if lateness > self.timings.look_every() {
-            for deadline in self.held.values_mut() {
-                deadline.ends += lateness;
-                deadline.pulse.excuse(lateness);
-            }
+        let elapsed = now.saturating_sub(mem::replace(&mut self.awake, now));
+        let lateness = elapsed.saturating_sub(self.timings.look_every());
+        if self.is_cut_off {
+            self.postpone(elapsed);
+        } else if lateness > self.timings.look_every() {
+            // A shorter delay is normal timer jitter.
+            self.postpone(lateness);
+        }
+    }
+
+    /// Calls [`awake`](Self::awake), and records whether the leader hears a quorum. Without a
+    /// quorum the leader acknowledges no heartbeat and admits no stream, so healthy members fall
+    /// silent. That time does not count towards any deadline.
+    #[doc(hidden)]
+    pub fn note_quorum(&mut self, now: Duration, hears_quorum: bool) {
+        self.awake(now);
+        self.is_cut_off = !hears_quorum;
+    }
+
+    fn postpone(&mut self, delay: Duration) {
+        for deadline in self.held.values_mut() {
+            deadline.ends += delay;
+            deadline.pulse.excuse(delay);
         }
     }
 

@@ -103,10 +103,6 @@ impl FailureDetector {
         self.until_heard = true;
     }
 
-    pub(crate) fn last_heard(&self) -> Duration {
-        self.heard
-    }
-
     /// Gives the member extra time to find another voter, unless the voter that relayed its last
     /// heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a member
     /// without a relay.
@@ -171,8 +167,8 @@ impl FailureDetector {
         self.suspect_at(timings)
     }
 
-    /// Moves the times of the last heartbeats forward by `lateness`, during which the leader's
-    /// process was paused and received no heartbeats.
+    /// Moves the times of the last heartbeats forward by `lateness`, during which the leader was
+    /// paused or had no quorum.
     pub(crate) fn excuse(&mut self, lateness: Duration) {
         self.heard += lateness;
         self.active_heard += lateness;

@@ -27,7 +27,7 @@ impl Simulation<'_> {
         let subject = self.attest_the_founder()?;
         let label = format!("{LABEL_PREFIX}{CLAIM}");
         let has_label = |run: &Self| {
-            let state = run.newest_state();
+            let state = run.scene.newest_state();
             let member = state.as_ref().and_then(|state| state.members.get(&subject));
             member.is_some_and(|member| member.label(&subject, &label).is_some())
         };
@@ -59,7 +59,7 @@ impl Simulation<'_> {
     /// Has all members vote for an issuer, and hand in its attestation. Returns the attested
     /// member.
     fn attest_the_founder(&mut self) -> Result<MemberName, String> {
-        let state = self.newest_state().ok_or("no replica runs")?;
+        let state = self.scene.newest_state().ok_or("no replica runs")?;
         let federation = state.federation.ok_or("nothing is founded")?;
         let mut members = state.members.iter();
         let founder = members.find(|(_, member)| member.sponsor.is_none());

@@ -48,6 +48,9 @@ impl Simulation<'_> {
             return self.lose_a_replica_after_a_rotation();
         }
         let leader = self.scene.leader().ok_or("no voter leads")?;
+        if self.owners.chance(15) {
+            return self.cut_off_the_followers(&leader);
+        }
         let ailments = [
             Ailment::Tasks,
             Ailment::Disk,
@@ -158,8 +161,7 @@ impl Simulation<'_> {
 
     /// Every operator of another member holds its lease, by its own clock and in the ledger.
     fn others_hold_leases(&self, victim: &Machines) -> Result<(), String> {
-        let states = self.scene.states();
-        let newest = states.values().max_by_key(|state| state.index);
+        let newest = self.scene.newest_state();
         let healthy = self.processes.iter();
         for (machine, process) in healthy.filter(|(machine, _)| !victim.contains(machine)) {
             let ends = self.scene.with(|seen| {
@@ -168,7 +170,7 @@ impl Simulation<'_> {
             });
             let name = self.operators[machine].name.parse::<MemberName>().ok();
             let row = name
-                .zip(newest)
+                .zip(newest.as_deref())
                 .and_then(|(name, state)| state.members.get(&name));
             if ends <= Some(process.now()) || !row.is_some_and(|row| row.lease.is_held()) {
                 return Err(format!("{machine} is healthy and has lost its lease"));
@@ -202,6 +204,37 @@ impl Simulation<'_> {
             Some(name) => Err(format!("{name} is healthy and is suspected")),
             None => Ok(()),
         }
+    }
+
+    /// The leader has no quorum for several leases, so every member falls silent. Then all
+    /// followers but one return. The members that were never cut off keep their leases.
+    fn cut_off_the_followers(&mut self, leader: &str) -> Result<(), String> {
+        let before = self.scene.newest_state().ok_or("no replica runs")?;
+        let leading = self.beside(leader);
+        let (followers, healthy): (Vec<_>, Vec<_>) = before
+            .members
+            .iter()
+            .partition(|(name, row)| before.is_voter(row) && name.as_str() != leading[0]);
+        tracing::info!(at = ?self.sim.elapsed(), leader, "the followers are cut off");
+        self.scene.with(|seen| seen.calm = false);
+        for (name, _) in &followers {
+            self.isolate(name.as_str());
+        }
+        let returns = self.sim.elapsed() + self.faults.millis(3_000, 15_000);
+        self.step_until("time passes", |run| run.sim.elapsed() >= returns)?;
+        self.happen(&Fault::Reconnect);
+        let (absent, _) = self.faults.pick(&followers);
+        self.isolate(absent.as_str());
+        self.step_until("time passes", |run| run.sim.elapsed() >= returns + SLOW_FOR)?;
+
+        let after = self.scene.newest_state().ok_or("no replica runs")?;
+        for (name, row) in healthy {
+            if after.members.get(name).map(|now| now.lease) != Some(row.lease) {
+                return Err(format!("{name} is healthy and has lost its lease"));
+            }
+        }
+        self.happen(&Fault::Reconnect);
+        self.endure(Vec::new())
     }
 
     /// One of three voters rotates its key while the second is cut off. The third then loses its

@@ -16,10 +16,7 @@ const WITHOUT_QUORUM: Duration = Duration::from_secs(12);
 
 /// The host that has confirmed both its followers.
 fn protected_host(scene: &Scene) -> Option<String> {
-    let state = scene
-        .states()
-        .into_values()
-        .max_by_key(|state| state.index)?;
+    let state = scene.newest_state()?;
     let tenure = state
         .workloads
         .values()

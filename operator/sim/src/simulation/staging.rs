@@ -1,6 +1,7 @@
-//! An honest owner rolls out a good revision, and the leader lies about it in every stage.
+//! An honest owner rolls out a good revision, and the leader lies about it in every stage. The
+//! liar changes only slices, so every replica is honest.
 
-use std::{any::Any, sync::Arc};
+use std::any::Any;
 
 use hanse_core::{
     id::MemberName,
@@ -8,7 +9,6 @@ use hanse_core::{
     mutation::set_liar,
     rollout::{Phase, Progress},
     slice::Slice,
-    state::State,
 };
 
 use super::{GROWS_WITHIN, RESTS_WITHIN, Simulation};
@@ -111,7 +111,7 @@ impl Simulation<'_> {
     }
 
     fn check_revisions(&self, assigned: &mut Assigned) -> Result<(), String> {
-        let state = self.newest_state().ok_or("no replica runs")?;
+        let state = self.scene.newest_state().ok_or("no replica runs")?;
         let Some(record) = rollout::record(&state) else {
             return Ok(());
         };
@@ -133,19 +133,13 @@ impl Simulation<'_> {
             .with(|store| rollout::applied_revision(store))
     }
 
-    /// The liar changes only slices, so every replica is honest.
-    pub(super) fn newest_state(&self) -> Option<Arc<State>> {
-        let states = self.scene.states();
-        states.into_values().max_by_key(|state| state.index)
-    }
-
     fn progress(&self) -> Option<Progress> {
-        let state = self.newest_state()?;
+        let state = self.scene.newest_state()?;
         rollout::record(&state).map(|record| record.progress.clone())
     }
 
     fn knows_rollouts(&self) -> bool {
-        self.newest_state().is_some_and(|state| {
+        self.scene.newest_state().is_some_and(|state| {
             let mut members = state.members.values();
             state.level >= Level::ROLLOUTS && members.all(|row| row.level >= Level::ROLLOUTS)
         })

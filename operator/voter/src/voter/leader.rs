@@ -14,6 +14,7 @@
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
+    election::ACKNOWLEDGES_FOR,
     id::NodeId,
     lease::{Lessor, Predecessor},
     suspicion::Suspects,
@@ -94,14 +95,14 @@ where
     AbortOnDropHandle::new(tokio::spawn(restarting(move || task(state.clone()))))
 }
 
-/// Tells the lessor regularly that this process is not paused. This is a separate task, because
-/// heartbeats still arrive during a long decision.
+/// Tells the lessor regularly that this process is not paused, and whether it hears a quorum. This
+/// is a separate task, because heartbeats still arrive during a long decision.
 async fn keep_awake(state: Arc<LeaderState>) {
     loop {
         let look_every = state.ledger.read(|state| state.timings.look_every());
         sleep(look_every).await;
-        let now = state.now();
-        state.lessor(|lessor| lessor.awake(now));
+        let (now, hears_quorum) = (state.now(), state.ledger.hears_quorum(ACKNOWLEDGES_FOR));
+        state.lessor(|lessor| lessor.note_quorum(now, hears_quorum));
     }
 }
 

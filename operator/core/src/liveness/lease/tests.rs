@@ -183,6 +183,27 @@ fn a_leader_that_stood_still_blames_nobody() {
 }
 
 #[test]
+fn the_time_without_a_quorum_counts_towards_no_deadline() {
+    let look = Timings::default().look_every();
+    let mut lessor = leading(held(3));
+    let outage = (seconds(101), seconds(161));
+    let (mut now, mut suspected) = (seconds(100), None);
+    while !lessor.is_due(now) {
+        lessor.note_quorum(now, !(outage.0..outage.1).contains(&now));
+        if now == seconds(102) {
+            lessor.heard(&name(), held(3), Role::Active, now);
+        }
+        if lessor.silent(now).contains(&name()) {
+            suspected.get_or_insert(now);
+        }
+        now += look;
+    }
+    assert_eq!(now, outage.1 + LEASE);
+    assert!(suspected > Some(outage.1 + seconds(1)), "{suspected:?}");
+    assert_eq!(lessor.last_heard(&name()), Some(seconds(102)));
+}
+
+#[test]
 fn a_lost_member_that_is_heard_is_reported_once() {
     let lost = Lease::Lost {
         epoch: Epoch(9),
