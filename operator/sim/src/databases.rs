@@ -47,8 +47,12 @@ pub fn install(store: &mut Store) {
 pub(crate) fn workload(owner: &str) -> FederatedWorkload {
     let cluster = json!({"apiVersion": format!("{GROUP}/v1"), "kind": "Cluster", "metadata": {"name": NAME}, "spec": {"instances": 1}});
     let pod = json!({"terminationGracePeriodSeconds": GRACE_MS / 1_000});
+    // A follower finds its waiting pods by the selector, and a handover waits for these pods.
+    let labels = json!({"app": NAME});
+    let template = json!({"metadata": {"labels": labels}, "spec": pod});
     let deployment = json!({
-        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": NAME}, "spec": {"replicas": 1, "template": {"spec": pod}},
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": NAME},
+        "spec": {"replicas": 1, "selector": {"matchLabels": labels}, "template": template},
     });
     let is_alone = owner == OWNERS[0];
     let mut manifests = vec![cluster];
