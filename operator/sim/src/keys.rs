@@ -9,8 +9,7 @@ use crate::{api::ApiServer, member::SimulatedMember, scene::Scene};
 
 /// The private key of no member is in the ledger, nor in the cluster of another one.
 pub fn check(scene: &Scene, operators: &BTreeMap<String, SimulatedMember>) -> Result<(), String> {
-    let states = scene.states();
-    let ledger = states.values().max_by_key(|state| state.index);
+    let ledger = scene.newest_state();
     let ledger = ledger.map(|state| state.encode().unwrap_or_default());
     let ledger = String::from_utf8_lossy(ledger.as_deref().unwrap_or_default()).into_owned();
     let clusters = operators.values().map(|it| (&it.name, text_of(&it.api)));

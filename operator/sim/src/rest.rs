@@ -17,8 +17,7 @@ use crate::{databases::Databases, faults::Machines, scene::Scene};
 /// many as possible vote.
 #[must_use]
 pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
-    let states = scene.states();
-    let Some(newest) = states.values().max_by_key(|state| state.index) else {
+    let Some(newest) = &scene.newest_state() else {
         return Some("no replica runs".to_owned());
     };
     let is_siege = scene.with(|seen| seen.siege.is_some());
@@ -40,8 +39,7 @@ pub fn not_synchronous(scene: &Scene, _: &[Machines]) -> Option<String> {
 /// ledger, and the ledger has nothing left to do.
 #[must_use]
 pub fn not_at_rest(scene: &Scene, members: &[Machines]) -> Option<String> {
-    let states = scene.states();
-    let Some(newest) = states.values().max_by_key(|state| state.index) else {
+    let Some(newest) = &scene.newest_state() else {
         return Some("no replica runs".to_owned());
     };
     let (unwanted, gone) = scene.with(|seen| (seen.unwanted.clone(), seen.gone.clone()));
@@ -192,11 +190,10 @@ fn unplaced(state: &State) -> Option<String> {
 
 /// Whether what clients were answered holds in the ledger.
 pub fn answers_hold(scene: &Scene) -> Result<(), String> {
-    let states = scene.states();
-    let newest = states.values().max_by_key(|state| state.index);
+    let newest = scene.newest_state();
     let state = newest.ok_or("no replica runs")?;
     scene.with(|seen| {
         seen.history.is_linearizable()?;
-        seen.history.is_kept_by(state)
+        seen.history.is_kept_by(&state)
     })
 }

@@ -54,9 +54,10 @@ impl Simulation<'_> {
 
     /// The voters of a ledger that can go on like this: the older build does not know how.
     fn voters(&self) -> Vec<String> {
-        let states = self.scene.states();
-        let newest = states.values().max_by_key(|state| state.index);
-        let newest = newest.filter(|state| state.level >= Level::SUCCESSIONS);
+        let newest = self.scene.newest_state();
+        let newest = newest
+            .as_deref()
+            .filter(|state| state.level >= Level::SUCCESSIONS);
         let members = newest.into_iter().flat_map(|state| {
             let members = state.members.iter();
             members.filter(|(_, member)| state.is_voter(member))
