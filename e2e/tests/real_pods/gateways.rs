@@ -34,6 +34,7 @@ async fn a_divided_web_tier_follows_its_redis_and_other_tenants_are_refused() ->
         .await?;
     assert_eq!(host_of(&fleet, &MEMBERS, "redis").await?, HOME);
 
+    outside_callers_are_answered_while_a_pod_is_replaced(&fleet).await?;
     a_pod_of_another_namespace_is_refused(&fleet).await?;
     the_pods_of_a_stateful_set_are_reached_by_their_names(&fleet).await?;
     a_single_of_another_workload_is_reached_wherever_it_runs(&fleet).await?;
@@ -50,6 +51,63 @@ async fn a_divided_web_tier_follows_its_redis_and_other_tenants_are_refused() ->
 
     a_blocked_path_is_reported_and_a_missing_gateway_gathers(&fleet, &others(lost)).await?;
     fleet.end().await
+}
+
+/// The node port of a member without a web pod leads to its gateway.
+async fn outside_callers_are_answered_while_a_pod_is_replaced(fleet: &RealFleet) -> Result<()> {
+    const KUBE_PROXY: &str = "kube-proxy --kubeconfi[g]";
+    let (host, mut client) = (fleet.machine("bergen")?, fleet.switch.client().await?);
+    let mut answers = async || count(&mut client, host, "redis").await.map(drop);
+    let slice = "endpointslice/web.hanse-gateway -n amber--shop";
+    host.shell(&format!(
+        "kubectl cordon $(kubectl get nodes -o name)
+        kubectl delete pods -n amber--shop -l app=web
+        kubectl wait {slice} --for=create"
+    ))
+    .await?;
+    await_condition("the node port leads to the gateway", SOON, &mut answers).await?;
+
+    change_the_block_of_voters(fleet, "-A").await?;
+    restart_the_operators(host).await?;
+    let period = Duration::from_secs(5);
+    hold_condition("the gateway answers without a quorum", period, &mut answers).await?;
+    change_the_block_of_voters(fleet, "-D").await?;
+
+    // kube-proxy learns late that a local pod has replaced the gateway. Stopping it widens that gap.
+    host.on_node(&["pkill", "-STOP", "-f", KUBE_PROXY]).await?;
+    host.shell(&format!(
+        "kubectl uncordon $(kubectl get nodes -o name)
+        kubectl wait {slice} --for=delete --timeout=1m"
+    ))
+    .await?;
+    hold_condition("the gateway answers late callers", period, answers).await?;
+    host.on_node(&["pkill", "-CONT", "-f", KUBE_PROXY]).await?;
+    let is_ready = "kubectl wait fwl counter -n shop --for=condition=Ready --timeout=1m";
+    fleet.machine(HOME)?.shell(is_ready).await.map(drop)
+}
+
+/// Adds (`-A`) or deletes (`-D`) a rule in each machine by which no operator reaches a voter.
+async fn change_the_block_of_voters(fleet: &RealFleet, action: &str) -> Result<()> {
+    let rule = format!("iptables -t raw {action} PREROUTING -p tcp --dport 7443 -j DROP");
+    for machine in &fleet.machines {
+        machine.on_node(&["sh", "-c", &rule]).await?;
+    }
+    Ok(())
+}
+
+/// Ends when a new process is the active operator.
+async fn restart_the_operators(host: &Machine) -> Result<()> {
+    let since = host.shell("date --utc +%FT%TZ").await?;
+    host.on_node(&["pkill", "-KILL", "-f", "hanse-operator ru[n]"])
+        .await?;
+    let is_active = format!(
+        r#"for it in statefulset/hanse deployment/hanse-standby; do
+            kubectl -n hanse-system logs $it --since-time={}; done | grep '"role":"Active"'"#,
+        since.trim()
+    );
+    let acts = async || host.shell(&is_active).await;
+    await_condition("a new operator is active", SOON, acts).await?;
+    Ok(())
 }
 
 async fn a_pod_of_another_namespace_is_refused(fleet: &RealFleet) -> Result<()> {

@@ -107,7 +107,7 @@ impl<'a> Rounds<'a> {
         }
         let round = |namespace: String| async move {
             match Box::pin(self.round(&namespace)).await {
-                Ok(()) => Next::Done,
+                Ok(()) => self.dependents.lock().next_round(&namespace),
                 Err(CallError::Conflict | CallError::NotFound { .. }) => Next::Retry,
                 Err(error) => {
                     warn!(namespace, %error, "cannot connect the Services of a namespace to the gateway");
@@ -180,7 +180,7 @@ impl<'a> Rounds<'a> {
             self.check_namespace(namespace, &view).await?;
         }
         let (mut table, withheld) = self.table(namespace, view, stored.as_ref());
-        self.admit_callers(namespace, &mut table);
+        self.admit_callers(namespace, &mut table, stored.as_ref());
         let fences = self.fence_orders(namespace, &table.view.tenant);
         let is_stored = stored.as_ref() == Some(&table)
             && self.watches.stored_fence_orders(namespace) == fences;

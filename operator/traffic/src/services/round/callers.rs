@@ -1,7 +1,12 @@
 //! The callers from outside a tenant's namespace: the list of this cluster's pods, and the callers
 //! that each port admits.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use hanse_core::{
     command::Command,
@@ -14,11 +19,11 @@ use hanse_core::{
     workload::{GATEWAY_LABEL, WorkloadSpec},
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::Failures;
+use hanse_operator_member::cluster::{Failures, work_queue::Next};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Rounds;
@@ -27,6 +32,10 @@ use crate::services::{CALLERS_KEY, views::ALL};
 /// The least time between two writes of the list. A gateway lets an unknown caller wait for 3 s.
 const PACE: Duration = Duration::from_secs(1);
 
+/// The time for which kube-proxy and Ingress controllers may still send callers to the gateway when
+/// a local pod has replaced it.
+const LATE_CALLERS_FOR: Duration = Duration::from_mins(1);
+
 /// The namespaces whose tables depend on objects outside the namespace.
 #[derive(Default)]
 pub(super) struct Dependents {
@@ -34,12 +43,25 @@ pub(super) struct Dependents {
     admitting: BTreeSet<String>,
     /// These tables have a `NetworkPolicy` that selects pods of other namespaces.
     selecting: BTreeSet<String>,
+    /// By namespace and Service: the time until which a Service that no longer leads to the gateway
+    /// admits late callers.
+    late_until: BTreeMap<String, BTreeMap<String, Instant>>,
 }
 
 impl Dependents {
     pub(super) fn forget(&mut self, namespace: &str) {
         self.admitting.remove(namespace);
         self.selecting.remove(namespace);
+        self.late_until.remove(namespace);
+    }
+
+    /// The namespace needs a round when one of its Services stops admitting late callers.
+    pub(super) fn next_round(&self, namespace: &str) -> Next {
+        let services = self.late_until.get(namespace);
+        match services.and_then(|services| services.values().min()) {
+            Some(until) => Next::After(until.saturating_duration_since(Instant::now())),
+            None => Next::Done,
+        }
     }
 }
 
@@ -59,18 +81,49 @@ fn spec_of(slice: &Slice, key: &WorkloadKey) -> Option<(Arc<WorkloadSpec>, bool)
     }
 }
 
+fn copy_callers(stored: &Table, table: &mut Table) {
+    for (service, ports) in &mut table.forwards {
+        for (port, forward) in ports {
+            if let Some(known) = stored.forwards.get(service).and_then(|it| it.get(port)) {
+                forward.admitted.clone_from(&known.admitted);
+            }
+        }
+    }
+}
+
 impl Rounds<'_> {
-    /// Gives each port that may be called through the gateway the callers that its pods would admit here.
-    pub(super) fn admit_callers(&self, namespace: &str, table: &mut Table) {
-        let Some(slice) = self.uplink.slice().borrow().clone() else {
-            return;
-        };
+    /// Gives each port that may be called through the gateway the callers that its pods would admit
+    /// here. An operator that has not reached the federation yet keeps the stored callers.
+    pub(super) fn admit_callers(&self, namespace: &str, table: &mut Table, stored: Option<&Table>) {
+        let slice = self.uplink.slice().borrow().clone();
+        match (slice, stored) {
+            (Some(slice), _) => self.find_callers(namespace, table, stored, &slice),
+            (None, Some(stored)) => copy_callers(stored, table),
+            (None, None) => {}
+        }
+        let mut forwards = table.forwards.values().flat_map(|ports| ports.values());
+        let mut dependents = self.dependents.lock();
+        if forwards.all(|forward| forward.admitted == Admitted::default()) {
+            dependents.admitting.remove(namespace);
+        } else if dependents.admitting.insert(namespace.to_owned()) {
+            self.needs_callers.notify_one();
+        }
+    }
+
+    fn find_callers(
+        &self,
+        namespace: &str,
+        table: &mut Table,
+        stored: Option<&Table>,
+        slice: &Slice,
+    ) {
         let local = self.watches.policies.in_namespace(namespace);
         let mut is_selecting = false;
         let mut select = |accepts: &dyn Fn(&Neighbour<'_>) -> bool| {
             is_selecting = true;
             self.own_pods(accepts)
         };
+        let mut late_until = BTreeMap::new();
         for (name, service) in &table.view.services {
             // kube-proxy may still send callers to the gateway while the pod of a `Single` arrives.
             // A move of data has to fail no request, also just before and after that time.
@@ -79,10 +132,13 @@ impl Rounds<'_> {
                 || table.needs_gateway(name)
                 || table.awaits_pod(name)
                 || self.leads_to_gateway(namespace, name);
-            let Some((spec, is_here)) = is_forwarded
-                .then(|| spec_of(&slice, &service.workload))
-                .flatten()
-            else {
+            if !is_forwarded {
+                let Some(until) = self.admits_late_callers_until(namespace, name, stored) else {
+                    continue;
+                };
+                late_until.insert(name.clone(), until);
+            }
+            let Some((spec, is_here)) = spec_of(slice, &service.workload) else {
                 continue;
             };
             let mut policies: Vec<Value> = local.iter().map(|policy| json!(policy)).collect();
@@ -110,19 +166,37 @@ impl Rounds<'_> {
                 }
             }
         }
-        let mut forwards = table.forwards.values().flat_map(|ports| ports.values());
-        let is_admitting = forwards.any(|forward| forward.admitted != Admitted::default());
         let mut dependents = self.dependents.lock();
-        if is_admitting && !dependents.admitting.contains(namespace) {
-            self.needs_callers.notify_one();
+        if is_selecting {
+            dependents.selecting.insert(namespace.to_owned());
+        } else {
+            dependents.selecting.remove(namespace);
         }
-        dependents.forget(namespace);
-        dependents
-            .admitting
-            .extend(is_admitting.then(|| namespace.to_owned()));
-        dependents
-            .selecting
-            .extend(is_selecting.then(|| namespace.to_owned()));
+        if late_until.is_empty() {
+            dependents.late_until.remove(namespace);
+        } else {
+            dependents
+                .late_until
+                .insert(namespace.to_owned(), late_until);
+        }
+    }
+
+    /// The end of the time in which a Service that no longer leads to the gateway admits callers, or
+    /// `None` if that time is over. A new operator begins the time again.
+    fn admits_late_callers_until(
+        &self,
+        namespace: &str,
+        service: &str,
+        stored: Option<&Table>,
+    ) -> Option<Instant> {
+        let mut forwards = stored?.forwards.get(service)?.values();
+        if forwards.all(|forward| forward.admitted == Admitted::default()) {
+            return None;
+        }
+        let (dependents, now) = (self.dependents.lock(), Instant::now());
+        let services = dependents.late_until.get(namespace);
+        let known = services.and_then(|services| services.get(service).copied());
+        Some(known.unwrap_or(now + LATE_CALLERS_FOR)).filter(|until| now < *until)
     }
 
     fn leads_to_gateway(&self, namespace: &str, service: &str) -> bool {
