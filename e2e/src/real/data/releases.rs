@@ -36,6 +36,9 @@ const DATA_VALUES: &str = r#"--set gateway.enabled=true,gateway.replicas=1 \
 /// The port of `releases-web.yaml` on each node.
 const WEB_PORT: u16 = 30080;
 
+/// kube-proxy chooses an endpoint at random, so one answer does not show that all endpoints work.
+const ANSWERS_IN_A_ROW: usize = 20;
+
 /// Runs all events. A release without `spec.data` has no outcomes.
 pub async fn run(commit: &str) -> Result<Outcomes> {
     let release = Release::of_commit(commit).await?;
@@ -138,14 +141,24 @@ impl Drill {
         self.start_clients().await
     }
 
+    /// Ends when each node port leads to a local pod. The gateway of a release resets the callers
+    /// that kube-proxy still sends to it when that pod has become ready.
     async fn run_the_web_tier(&self) -> Result<()> {
         let home = self.fleet.machine(HOME)?;
         home.apply(include_str!("releases-web.yaml")).await?;
         let mut client = self.fleet.switch.client().await?;
         for machine in &self.fleet.machines {
             let url = format!("http://{}/", machine.socket(WEB_PORT));
-            let answers = async || client.get(&url).await;
-            await_condition("the web tier answers", SOON, answers).await?;
+            let is_local = async || {
+                let list = "kubectl get endpointslices --all-namespaces -l kubernetes.io/service-name=web -o name";
+                let slices = machine.shell(list).await?;
+                ensure!(!slices.contains("hanse-gateway"), "{slices}");
+                for _ in 0..ANSWERS_IN_A_ROW {
+                    client.get(&url).await?;
+                }
+                Ok(())
+            };
+            await_condition("a local pod of the web tier answers", SOON, is_local).await?;
         }
         Ok(())
     }
