@@ -443,14 +443,16 @@ impl Plan {
                 epoch: before,
                 member,
             } => {
+                // The planner drops a follower too many only after the status has listed it.
                 let mut copies = data.copies.iter();
-                return match copies.find(|copy| copy.member == member.as_str()) {
-                    None => Some(format!(
-                        "{member} deletes its data, and follows again if a follower is missing"
-                    )),
-                    Some(copy) => (epoch(copy.epoch) > *before)
-                        .then(|| format!("{member} follows {} again", self.primary)),
-                };
+                let copy = copies.find(|copy| copy.member == member.as_str());
+                let is_done = copy.is_none_or(|copy| epoch(copy.epoch) > *before);
+                return is_done.then(|| {
+                    format!(
+                        "{member} gives up its data, and follows {} unless other members have enough copies",
+                        self.primary
+                    )
+                });
             }
             // A primary that rewinds in place is ready before and after.
             DataDecision::Rewind { epoch: before, .. } if epoch(data.epoch) <= *before => {
