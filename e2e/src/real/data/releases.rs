@@ -141,7 +141,7 @@ impl Drill {
         self.start_clients().await
     }
 
-    /// Ends when each node port leads to a local pod. The gateway of a release resets the callers
+    /// Ends when each node port leads to a local pod. The gateway of 0.2.0 resets the callers
     /// that kube-proxy still sends to it when that pod has become ready.
     async fn run_the_web_tier(&self) -> Result<()> {
         let home = self.fleet.machine(HOME)?;

@@ -443,7 +443,7 @@ impl Plan {
                 epoch: before,
                 member,
             } => {
-                // The planner drops a follower too many only after the status has listed it.
+                // The status may list the member as a follower just before the planner drops it.
                 let mut copies = data.copies.iter();
                 let copy = copies.find(|copy| copy.member == member.as_str());
                 let is_done = copy.is_none_or(|copy| epoch(copy.epoch) > *before);
