@@ -34,8 +34,9 @@ pub(super) const FAILOVER_WITHIN: Duration = Duration::from_secs(150);
 /// Two periods of the capture, with a margin for a busy machine.
 pub(super) const NOTICED_WITHIN: Duration = Duration::from_mins(1);
 
-/// A move, a restart of the pods and a new first copy may follow one another.
-const PROTECTED_WITHIN: Duration = Duration::from_mins(3);
+/// A move, a restart of the pods and a new first copy may follow one another. While six releases
+/// start on two cores, each pod takes up to 40 s.
+const PROTECTED_WITHIN: Duration = Duration::from_mins(5);
 
 const DELETED_WITHIN: Duration = Duration::from_mins(2);
 
@@ -316,7 +317,8 @@ impl Release {
             );
             remedies += 1;
             self.remark(&last);
-            let ended = timeout(within, self.run(fleet, self.source, &command)).await;
+            // The command may move the application, which takes longer than a deletion.
+            let ended = timeout(PROTECTED_WITHIN, self.run(fleet, self.source, &command)).await;
             if let Err(error) =
                 ended.with_context(|| format!("`{command}` has not ended: {last}"))?
             {
