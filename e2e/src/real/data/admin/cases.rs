@@ -315,14 +315,22 @@ pub async fn missing_fences() -> Result<Report> {
         _ => Ok(()),
     });
     Box::pin(install).await?;
+
+    admin.remove_operators().await?;
+    let check = admin.on_each(async |release, fleet| {
+        let servers = release.all_servers(fleet, HOME, &release.name).await;
+        servers.map(drop).context("Service")
+    });
+    Box::pin(check).await?;
     admin
         .fleet
         .machine(HOME)?
         .shell(&format!("iptables -D {REFUSE}"))
         .await?;
+    admin.return_operators().await?;
 
-    Box::pin(admin.endure(Fault::AbsentOperators)).await?;
     let leave = admin.work(async |release, fleet| {
+        release.judge(fleet).await?;
         release
             .take_turn(fleet, &[Step::Leave { orphans: false }])
             .await

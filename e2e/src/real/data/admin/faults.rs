@@ -62,7 +62,7 @@ impl Administrator {
                 self.lose_power(member).await?;
                 self.return_power(member).await?;
             }
-            Fault::AbsentOperators => self.remove_operators().await?,
+            Fault::AbsentOperators => self.run_unattended().await?,
             Fault::RestoredSource => self.restore_source().await?,
         }
         self.on_each(async |release, fleet| release.judge(fleet).await)
@@ -149,12 +149,10 @@ impl Administrator {
     }
 
     /// Each application with data has to run on in the first cluster.
-    async fn remove_operators(&mut self) -> Result<()> {
+    async fn run_unattended(&mut self) -> Result<()> {
         let hit = self.await_protection(HOME).await?;
-        let leave = format!("{OPERATORS} --replicas=0; sleep {}", ABSENCE.as_secs());
-        self.announce(&format!("in {HOME}: {leave}"));
         let since_ms = now_ms()?;
-        self.fleet.machine(HOME)?.shell(&leave).await?;
+        self.remove_operators().await?;
         self.on_each(async |release, fleet| {
             if hit.contains(&release.name) && release.shape.has_data() {
                 release.check_unattended(fleet).await?;
@@ -162,12 +160,23 @@ impl Administrator {
             Ok(())
         })
         .await?;
+        self.return_operators().await?;
+        self.on_each(async |release, fleet| release.note_losses(fleet, HOME, since_ms).await)
+            .await
+    }
+
+    /// Returns once the operators of the first cluster have been away for [`ABSENCE`].
+    pub(super) async fn remove_operators(&mut self) -> Result<()> {
+        let leave = format!("{OPERATORS} --replicas=0; sleep {}", ABSENCE.as_secs());
+        self.announce(&format!("in {HOME}: {leave}"));
+        self.fleet.machine(HOME)?.shell(&leave).await.map(drop)
+    }
+
+    pub(super) async fn return_operators(&mut self) -> Result<()> {
         let come_back = format!("{OPERATORS} --replicas=1");
         self.announce(&format!("in {HOME}: {come_back}"));
         self.fleet.machine(HOME)?.shell(&come_back).await?;
-        self.await_check(HOME).await?;
-        self.on_each(async |release, fleet| release.note_losses(fleet, HOME, since_ms).await)
-            .await
+        self.await_check(HOME).await
     }
 
     async fn restore_source(&mut self) -> Result<()> {
